@@ -12,6 +12,7 @@ import { createDrillRecords, type DrillRecords } from "../features/drills/record
 import type { MajorUpgrades } from "../features/major-upgrade/controller.ts";
 import type { Outcomes } from "../features/outcomes/controller.ts";
 import type { SecretsController } from "../features/secrets/controller.ts";
+import type { HostSingletons } from "../features/singletons/singletons.ts";
 import type { Warming } from "../features/warming/controller.ts";
 import type { PeerRequest, PeerResponse, SealNotice } from "../ports/peers.ts";
 import { createRuntime } from "../runtime/runtime.ts";
@@ -46,6 +47,7 @@ export interface Agent {
   readonly liveDrills: LiveDrills;
   readonly majorUpgrades: MajorUpgrades;
   readonly warming: Warming;
+  readonly singletons: HostSingletons;
   readonly demand: Demand;
   readonly planning: Planning;
   /** Returns the last day's results of all periodic checks. */
@@ -111,6 +113,7 @@ export function startAgent(options: AgentOptions): Agent {
     liveDrills: features.liveDrills,
     majorUpgrades: features.majorUpgrades,
     warming: machine.warming,
+    singletons: machine.singletons,
     demand,
     planning,
     checks: () => [...syntheticChecks.history(), ...dependencies.history()],

@@ -194,6 +194,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     upgradePiece: async (member, index) =>
       (await parts.members.get(member)?.database.majorUpgrade?.readPiece(index)) ?? null,
     hotPages: (member) => agent.warming.listHot(member),
+    refreshCopy: (member, name) => agent.singletons.refreshCopy(member, name),
     topUpCache: (member, request) => agent.warming.topUp(member, request),
     fileDrill: (body, by, signal) => agent.drillRecords.file(body, by, signal),
     trends: async () =>

@@ -47,6 +47,7 @@ export interface RequestOptions extends ConnectOptions {
 interface MoveOptions extends RequestOptions, SessionOptions {
   readonly to?: string;
   readonly together?: boolean;
+  readonly allowStateLoss?: true;
 }
 
 interface RequestCommand {
@@ -65,11 +66,18 @@ export function registerRequestCommand(program: Command, request: RequestCommand
   if (request.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${request.without}`);
   if (request.kind === "switchover")
-    command.addOption(
-      new Option("--together", "also move the data stores that required calls connect to it").conflicts(
-        "ifEpoch",
-      ),
-    );
+    command
+      .addOption(
+        new Option("--together", "also move the data stores that required calls connect to it").conflicts(
+          "ifEpoch",
+        ),
+      )
+      .addOption(
+        new Option(
+          "--allow-state-loss",
+          "continue although following state, such as uploads or a queue, cannot be synchronized",
+        ).conflicts("together"),
+      );
   if (request.kind === "approve") command.addOption(confirmOffOption());
   else addSessionOptions(command);
   withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident');
@@ -81,7 +89,13 @@ export function registerRequestCommand(program: Command, request: RequestCommand
       const seen = request.kind === "approve" ? undefined : await warnOfLoss(dataStore, connection);
       if (options.dryRun) return listSessionsAtRisk(dataStore, connection, options);
       await submitAndFollow(
-        { kind: request.kind, dataStore, toRegion: options.to ?? null, ...sessionPolicyOf(options) },
+        {
+          kind: request.kind,
+          dataStore,
+          toRegion: options.to ?? null,
+          ...sessionPolicyOf(options),
+          ...(options.allowStateLoss && { acceptsStateLoss: true }),
+        },
         boundTo(seen, options),
       );
     },
@@ -171,7 +185,10 @@ const waitMaxMs = 90_000;
 const restartWaitMaxMs = 1_800_000;
 const restoreWaitMaxMs = 24 * 3_600_000;
 
-type Request = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore" | "sessions">;
+type Request = Pick<
+  RequestBody,
+  "kind" | "dataStore" | "toRegion" | "restore" | "sessions" | "acceptsStateLoss"
+>;
 
 export async function submitAndFollow(request: Request, options: RequestOptions): Promise<void> {
   const connection = connect(options);

@@ -51,7 +51,7 @@ export function switchover(store: DataStoreView, region: string): Action {
 /** What a planned change of their primaries keeps, and what not. */
 export function preservedBy(...stores: readonly DataStoreView[]): VNode | string {
   const lost = stores.flatMap(lostBySwitchover);
-  if (lost.length === 0) return "No write is lost and no request fails.";
+  if (lost.length === 0) return "No database write is lost and no request fails.";
   return html`<b>Lost or left behind:</b> ${lost.join("; ")}.`;
 }
 

@@ -12,6 +12,7 @@ import { z } from "zod";
 import { edgeFaultMs } from "../core/model/review/fault.ts";
 import type { SessionMoveSettings } from "../core/model/session.ts";
 import type { Address } from "../core/model/topology.ts";
+import type { WritesInFlight } from "../core/model/traffic/data-plane.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { createServer } from "../host/network/http.ts";
 import { serveTlsAndPlain } from "../host/trust/dual-protocol.ts";
@@ -40,6 +41,7 @@ export interface AdminContext extends ProbedEdge {
   state(): Promise<unknown>;
   traffic(): Promise<unknown>;
   outcomes(): Promise<unknown>;
+  writesInFlight(): Promise<WritesInFlight>;
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
   setRoles(store: string, roleKeys: SessionMoveSettings): void;
   inject(fault: TimedFault): void;
@@ -199,8 +201,9 @@ export class AdminServer {
       const ready = because === "";
       return { status: ready ? 200 : 503, body: { ready, because } };
     }
-    // A summary of `/metrics`, which the agents of all regions read.
+    // Summaries of `/metrics`, which the agents of all regions read.
     if (route === "GET /v1/outcomes") return { status: 200, body: await this.#context.outcomes() };
+    if (route === "GET /v1/writes") return { status: 200, body: await this.#context.writesInFlight() };
     // The relay accepts certificates instead of the token.
     if (route.startsWith("GET /v1/instances/")) return this.#context.relay.list(request);
     if (route === "GET /v1/serving" && this.#isPeer(request))

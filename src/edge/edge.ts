@@ -259,6 +259,12 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       const counters = outcomesIn(await frontend.metrics());
       return { edge: config.name, boot, uptimeMs: Math.round(monotonicNow() - startedAt), counters };
     },
+    async writesInFlight() {
+      // Read first, so that every request that began under an older table is in the counts.
+      const generation = frontend.tableInUse?.generation ?? 0;
+      const { services } = await frontend.state();
+      return { generation, services: services.flatMap(({ name, writing }) => (writing === 0 ? [] : name)) };
+    },
     countGateCommand: (member, outcome) =>
       metrics.count("holdfast_edge_gate_orders_total", { member, outcome }),
     notReadyReason,

@@ -1,6 +1,7 @@
 /** Port to the agents of other regions, for messages that do not go through the control store (LEASE-6). */
 
 import type { Lsn } from "../core/model/database/lsn.ts";
+import type { Observation } from "../core/model/database/observation.ts";
 import type { Epoch, HostName, MemberName, Revision, StoreName } from "../core/model/id.ts";
 import type { DirectHeartbeat, DirectReport } from "../core/model/record.ts";
 import type { Address } from "../core/model/topology.ts";
@@ -54,6 +55,12 @@ export interface Peers {
     target: { readonly member: MemberName; readonly request: string },
     signal: AbortSignal,
   ): Promise<WarmingProgress>;
+  /** Lets the target of a switchover update its copy of following state, and returns the copy's status. */
+  refreshCopy(
+    agent: string,
+    copy: { readonly member: MemberName; readonly name: string },
+    signal: AbortSignal,
+  ): Promise<Observation>;
   close(): Promise<void>;
 }
 

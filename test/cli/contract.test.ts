@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { checkContract } from "../../src/cli/contract/contract.ts";
 import type { Members } from "../../src/cli/contract/members.ts";
 import type { ExternalStore } from "../../src/core/model/database/external.ts";
-import { parseStatus } from "../../src/features/external-store/commands.ts";
+import { parseStatus } from "../../src/runtime/status-output.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
 import { externalTopology } from "./external-topology.ts";
 import { holdfast } from "./run.ts";

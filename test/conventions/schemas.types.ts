@@ -4,6 +4,7 @@ import type { z } from "zod";
 import type { SessionBody } from "../../src/agent/api/auth-handlers.ts";
 import type { ApiHandlers } from "../../src/agent/api/handlers.ts";
 import type { routes } from "../../src/agent/api/routes.ts";
+import type { Observation } from "../../src/core/model/database/observation.ts";
 import type { AssertNone, FieldMismatch } from "../../src/core/model/schema-fields.ts";
 import type { LevelRecord } from "../../src/core/model/traffic/degradation.ts";
 import type { AuthHandlers } from "../../src/features/auth/handlers.ts";
@@ -32,6 +33,7 @@ interface Bodies {
   upgradeMajor: Success<"upgradeMajor">["record"];
   hotPages: readonly HotFile[];
   topUpCache: WarmingProgress;
+  refreshCopy: Observation;
   upgradePiece: { bytes: string };
   changeSecrets: Omit<Success<"changeSecrets">, "kind">;
   run: Result<"runs">[number];

@@ -1,6 +1,8 @@
 /** Reads users' outcomes from edges and other agents, on connections of its own, so that no lease message waits behind them. */
+
 import { urlOf } from "../../core/model/address.ts";
 import type { Address } from "../../core/model/topology.ts";
+import type { WritesInFlight } from "../../core/model/traffic/data-plane.ts";
 import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
 import type { OutcomeSources } from "../../ports/outcomes.ts";
@@ -39,6 +41,12 @@ export function openOutcomeSources(options: Options): OutcomeSources {
     async readEdge(edge, signal) {
       const { url, dispatcher } = find(edges, edge);
       return bodyOf(await request(`${url}/v1/outcomes`, { method: "GET", signal, dispatcher }));
+    },
+    async readWrites(edge, signal) {
+      const { url, dispatcher } = find(edges, edge);
+      return (await bodyOf(
+        await request(`${url}/v1/writes`, { method: "GET", signal, dispatcher }),
+      )) as WritesInFlight;
     },
     async readAgent(host, wanted, signal) {
       const { url, dispatcher } = find(agents, host);

@@ -1,5 +1,7 @@
 /** Calls other regions' agents directly. Connections stay open, so that a request costs one round trip. */
+
 import { urlOf } from "../../core/model/address.ts";
+import type { Observation } from "../../core/model/database/observation.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { HostName } from "../../core/model/id.ts";
 import type { Address } from "../../core/model/topology.ts";
@@ -38,6 +40,7 @@ const subjects = {
   "upgrade-piece": "the upgraded files",
   "hot-pages": "the list of hot pages",
   "top-up-cache": "the state of the cache",
+  "refresh-copy": "the status of a copy",
 };
 
 /** `requestPromise` rejects with HOLDFAST_PEER_UNREACHABLE or HOLDFAST_PEER_ANSWER. In both cases, nothing was promised. */
@@ -116,6 +119,10 @@ export class PeersClient implements Peers {
 
   topUpCache(host: HostName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
     return this.#call(host, "top-up-cache", target, signal);
+  }
+
+  refreshCopy(host: HostName, copy: object, signal: AbortSignal): Promise<Observation> {
+    return this.#call(host, "refresh-copy", copy, signal);
   }
 
   async #read(

@@ -28,7 +28,6 @@ export interface RequestedAction {
 
 /** The body fields that identify a request's subject. */
 interface Body {
-  readonly kind?: string;
   readonly dataStore?: string | null;
   readonly toRegion?: string | null;
   readonly region?: string | null;
@@ -53,8 +52,14 @@ export function actionOf(
     ...(region && { region }),
   };
   switch (name) {
-    case "submit":
-      return { act: fields.kind as Action, on, did: describeRequest(body as RequestBody) };
+    case "submit": {
+      const request = body as RequestBody;
+      return {
+        act: request.acceptsStateLoss ? "allow-data-loss" : (request.kind as Action),
+        on,
+        did: describeRequest(request),
+      };
+    }
     case "level":
       return { act, on: { service: id }, did: `degrade to level ${fields.level}` };
     case "drain": {
@@ -134,8 +139,8 @@ export function actionOf(
   }
 }
 
-function describeRequest({ kind, restore }: RequestBody): string {
-  if (!restore) return kind;
+function describeRequest({ kind, restore, acceptsStateLoss }: RequestBody): string {
+  if (!restore) return acceptsStateLoss ? `${kind}, even if following state is lost` : kind;
   const where = restore.branch === undefined ? "" : ` on the branch ${restore.branch}`;
   const action =
     restore.to === null

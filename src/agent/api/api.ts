@@ -289,6 +289,7 @@ export function createApi(options: ApiOptions): Api {
     return found(c, "piece", bytes && { bytes: bytes.toString("base64") });
   });
   serve("hotPages", async (c, { body }) => c.json(await handlers.hotPages(body.member)));
+  serve("refreshCopy", async (c, { body }) => c.json(await handlers.refreshCopy(body.member, body.name)));
   serve("topUpCache", async (c, { body }) => c.json(await handlers.topUpCache(body.member, body.request)));
   serve("wal", async (c, { body }) => {
     const piece = await handlers.wal(body, c.req.raw.signal);

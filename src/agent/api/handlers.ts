@@ -1,6 +1,7 @@
 /** The operations that the API needs from its agent. */
 
 import type { LostVersion } from "../../core/model/database/active-active.ts";
+import type { Observation } from "../../core/model/database/observation.ts";
 import type { CancelBody, Operation } from "../../core/model/operations/operation.ts";
 import type { PlanChecksView, PlansView } from "../../core/model/plan.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
@@ -98,6 +99,7 @@ export interface ApiHandlers {
   upgradePiece(member: string, index: number): Promise<Buffer | null>;
   hotPages(member: string): Promise<readonly HotFile[]>;
   topUpCache(member: string, request: string): Promise<WarmingProgress>;
+  refreshCopy(member: string, name: string): Promise<Observation>;
   actions(): Promise<readonly OpenAction[]>;
   trends(): Promise<TrendsView>;
   readiness(): Promise<ReadinessView>;

@@ -41,7 +41,7 @@ export function sharedTokenRefusal(
   if (!keys.isRestricted()) return null;
   if (signedActions.has(act) && caller?.role !== "operator")
     return `rule "${act}": the shared token may do this only on a database host: run the command there, or log in with "holdfast auth login"`;
-  const readsData = ["wal", "upgradePiece", "hotPages", "topUpCache"].includes(route);
+  const readsData = ["wal", "upgradePiece", "hotPages", "topUpCache", "refreshCopy"].includes(route);
   if (readsData && !(caller?.role === "agent" && keys.isDatabaseHost(caller.region)))
     return "only the agent of a database host may read WAL and data files";
   return null;

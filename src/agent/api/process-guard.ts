@@ -36,6 +36,7 @@ const agentOnlyPaths: ReadonlySet<string> = new Set([
   routes.upgradePiece.path,
   routes.hotPages.path,
   routes.topUpCache.path,
+  routes.refreshCopy.path,
 ]);
 
 export function guardProcesses(

@@ -37,6 +37,7 @@ export const requestResponse = z.looseObject({
   toRegion: text.nullable(),
   toMember: text.optional(),
   sessions: z.looseObject({ waitMs: millis.optional(), keep: z.boolean().optional() }).optional(),
+  acceptsStateLoss: z.boolean().optional(),
   confirmOff: text.optional().describe("the region whose external database an operator confirmed to be off"),
   interrupted: text.optional().describe("the SQL sessions that could not move in a switchover"),
   isWaiting: z.literal(true).optional().describe("the request waits for the condition that `detail` names"),

@@ -13,6 +13,7 @@ import { outcomeRoutes } from "../../features/outcomes/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
+import { followingStateRoutes } from "../../features/singletons/routes.ts";
 import { warmingRoutes } from "../../features/warming/routes.ts";
 import { by, idempotencyKey, readRoute, writeRoute } from "../../runtime/routes.ts";
 import {
@@ -246,6 +247,7 @@ export const routes = {
   ...archiveRoutes,
   ...majorUpgradeRoutes,
   ...warmingRoutes,
+  ...followingStateRoutes,
   ...planRoutes,
   ...operationRoutes,
   ...authRoutes,

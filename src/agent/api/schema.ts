@@ -27,6 +27,10 @@ export const requestBodySchema = z
       .min(0)
       .default(0)
       .describe("the request is refused unless this is the current epoch; 0: any epoch"),
+    acceptsStateLoss: z
+      .boolean()
+      .optional()
+      .describe("switchover: continue although following state cannot be synchronized"),
     confirmOff: name
       .optional()
       .describe("approve, allow-data-loss: region whose external database is off, and needs no fence"),

@@ -32,6 +32,7 @@ export function watchLastMoves({ listeners }: Runtime, state: () => AgentState) 
       to: isWithinRegion ? to : regionOf(to),
       at: impactAt + (chronicle.t5Writable ?? chronicle.t3Decided ?? 0),
       mayHaveLostWrites: store.external?.mayHaveLostWrites ?? (epochBefore < lossAt || hasUnlogged),
+      ...(incident.stateLoss && { stateLoss: incident.stateLoss }),
     } as const;
     return { ...store, lastMove };
   };

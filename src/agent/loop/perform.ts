@@ -93,7 +93,7 @@ export function createPerformer(options: PerformerOptions): Performer {
       if (!flushed.isDone) return { kind: "succeeded", op: op.kind, isPartial: true };
     }
     // Before writes are held, so that a worker can finish its job.
-    if (op.kind === "prepare-stop") await supervisor?.stop();
+    if (op.kind === "prepare-stop") await supervisor?.stop(op.keepsServices);
     const [outcome] = await Promise.all([
       runOp(parts, unit, name, op, signal, (text) => parts.log("info", text, { member: name })),
       op.kind === "end" || op.kind === "stop-in-order" ? supervisor?.kill(signal) : undefined,

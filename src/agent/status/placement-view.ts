@@ -32,7 +32,7 @@ export function placementViews(state: AgentState): (service: Service) => Placeme
     const subject = route.prefer.writesOnly ? "writes" : "requests";
     const where = route.prefer.regions.includes(primary) ? "beside" : "nearest to";
     const why = reason === "faster" ? `each query would take ${cost}` : localReasons.configured;
-    const text = `${subject} go to ${route.prefer.regions.join(", ")}, ${where} the primary (${why})`;
+    const text = `${subject} go ${route.isPrimaryOnly ? "only " : ""}to ${route.prefer.regions.join(", ")}, ${where} the primary (${why})`;
     return { regions: route.prefer.regions, reason, text };
   };
 }

@@ -12,6 +12,7 @@ import {
   type StatusView,
 } from "../../core/model/status.ts";
 import { callGraphOf } from "../../core/model/traffic/call-graph.ts";
+import { isPrimaryOnly, isRunAsSingleton } from "../../core/model/traffic/primary-only.ts";
 import { hasPublicPart } from "../../core/model/traffic/routes.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 import { placementViews } from "./placement-view.ts";
@@ -36,7 +37,10 @@ export function viewServices(
     const level = route?.level ?? 0;
     const steps = service.levels?.steps ?? [];
     const order = levels[service.name]?.record.order;
-    const down = service.endpoints.flatMap(({ region }) => {
+    const serving = service.endpoints.filter(
+      ({ region }) => !isPrimaryOnly(service) || route?.targets[0]?.region === region,
+    );
+    const down = (isRunAsSingleton(topology, service) ? serving : service.endpoints).flatMap(({ region }) => {
       const seenBy = watchers
         .filter(({ sees }) => sees[`${service.name}/${region}`] === "down")
         .map(({ name }) => name);
@@ -58,9 +62,10 @@ export function viewServices(
         .map((target) => target.region)
         .filter((region) => routing.signed?.table.regions[region] !== "drained"),
       isDown:
-        service.endpoints.length > 0 &&
-        down.length === service.endpoints.length &&
-        down.every(({ seenBy }) => seenBy.length === watchers.length),
+        serving.length > 0 &&
+        serving.every((endpoint) =>
+          down.some(({ region, seenBy }) => region === endpoint.region && seenBy.length === watchers.length),
+        ),
       down,
       ...(service.tier === lowestTier && dayMs <= service.objectives.rtoMs && { canWait: true }),
       ...(unled.length > 0 && { unled }),

@@ -72,7 +72,11 @@ const leaseRecord = z.looseObject({
     })
     .nullable(),
   durable,
-  handover: z.looseObject({ to: z.string().min(1), request: z.string() }).nullable(),
+  handover: z
+    .looseObject({ to: z.string().min(1), request: z.string(), syncedState: z.array(z.string()).optional() })
+    .nullable(),
+  stateHold: z.enum(["requests", "routes", "promotion"]).optional().catch("routes"),
+  stateFailovers: z.record(z.string(), whole).optional(),
   voters: z.array(z.string()).optional(),
   lossAt: whole.optional(),
   timelineReusedAt: whole.optional(),
@@ -181,6 +185,7 @@ export const memberReport = z.object({
         urgency: z.enum(["page", "look", "note"]).nullable().catch("look"),
         text: z.string(),
         isLostByChange: z.literal(true).optional(),
+        lagMs: z.number().nonnegative().optional(),
       }),
     )
     .max(100)
@@ -267,6 +272,7 @@ const requestRecord = z.looseObject({
   toRegion: z.string().nullable().default(null),
   toMember: z.string().optional(),
   sessions: z.looseObject({ waitMs: whole.optional(), keep: z.boolean().optional() }).optional(),
+  acceptsStateLoss: z.boolean().optional(),
   confirmOff: z.string().optional(),
   interrupted: z.string().optional(),
   cancelledBy: z.string().optional(),

@@ -73,7 +73,15 @@ export function startMachine(wiring: Wiring) {
   });
   const fallbacks = startReadOnlyFallbacks(runtime, controller, parts);
   const readers = createReaders(topology, parts, fallbacks);
-  const singletons = startSingletons(runtime, { topology, region, parts, state: controller.state });
+  const singletons = startSingletons(runtime, {
+    topology,
+    region,
+    parts,
+    state: controller.state,
+    dispatch: controller.dispatch,
+    peers: parts.peers,
+    edges: parts.outcomes?.sources,
+  });
   const warming = startWarming(runtime, controller.state, parts);
   const performer = createPerformer({
     parts: { ...parts, log: logOfEpochs(parts.log, region, () => controller.state()) },

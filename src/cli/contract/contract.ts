@@ -6,9 +6,9 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ExternalStore } from "../../core/model/database/external.ts";
+import { covers, hasAllOf, type Observation } from "../../core/model/database/observation.ts";
 import type { RegionName } from "../../core/model/id.ts";
-import { covers, hasAllOf } from "../../features/external-store/decisions/positions.ts";
-import { type Observation, responds } from "../../features/external-store/decisions/record.ts";
+import { responds } from "../../features/external-store/decisions/record.ts";
 import { progress } from "../output/print.ts";
 import type { Members } from "./members.ts";
 

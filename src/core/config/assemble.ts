@@ -169,6 +169,7 @@ function dataStore(
     checks,
     singletons,
     onRoleChange,
+    followingState,
     tcpRoutes,
     members,
     writes,
@@ -215,7 +216,7 @@ function dataStore(
       },
     }),
     ...(checks && Object.keys(checks).length > 0 && { checks }),
-    ...assembleFollowPrimary({ singletons, onRoleChange, tcpRoutes }),
+    ...assembleFollowPrimary({ singletons, onRoleChange, followingState, tcpRoutes }),
     ...assemblePostgres(postgres),
     members: members.map(({ standbyOf, host, ...member }) => ({
       ...member,

@@ -159,6 +159,8 @@ function changeWarning(
     return "a removed archive destination keeps its data, and a new one starts with a base backup";
   if (room === "dataStores" && (part === "singletons" || part === "onRoleChange") && kind !== "removed")
     return "hosts run these commands as their /etc/holdfast/commands.yaml defines them";
+  if (room === "dataStores" && part === "followingState" && kind === "added")
+    return "the copy beside the primary replaces the copies on the other hosts";
   if (room === "dataStores" && part === "tcpRoutes" && kind !== "added")
     return "edges close the connections whose listener or target changes";
   if (room === "dataStores" && (part === "settings" || part === "preload"))

@@ -1,5 +1,6 @@
 /** Decides whether a requested switchover or failback may start now, and chooses its target. */
 
+import { type CopyHealth, copyOf } from "../model/database/following-state.ts";
 import { describeBacklog, isReadyToServe } from "../model/database/time-to-serve.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName, RegionName } from "../model/id.ts";
@@ -68,6 +69,8 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     const report = facts.reports.get(member.name);
     const maintenanceScope = [...facts.inMaintenance].find((scope) => isInScope(scope, member));
     const allowed = dataStore.jurisdictions;
+    const [unhealthyCopy] = copiesOf(facts, report, ["behind", "failing"]);
+    const [startingCopy] = copiesOf(facts, report, ["starting"]);
     if (!member.promotable) refusals.push(`${member.name} is not promotable`);
     else if (region && allowed.length > 0 && !allowed.includes(region.jurisdiction))
       refusals.push(
@@ -89,6 +92,11 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     else if (report === undefined)
       waitReasons.push(`the agent of ${host} has not reported on ${member.name} yet`);
     else if (facts.silent.has(host)) waitReasons.push(`the agent of ${host} is silent`);
+    else if (unhealthyCopy)
+      refusals.push(
+        `beside ${member.name}, ${unhealthyCopy}; repair it first, or accept the loss with "holdfast switchover --allow-state-loss"`,
+      );
+    else if (startingCopy) waitReasons.push(`beside ${member.name}, ${startingCopy}`);
     else if (facts.isGateBlocked?.(member.name))
       waitReasons.push(`most regions cannot reach the gate of ${member.name}`);
     else if (report.state === "hung") waitReasons.push(`the PostgreSQL of ${member.name} does not answer`);
@@ -126,4 +134,18 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
   }
   if (waitReasons.length > 0) return { kind: "wait", because: waitReasons.join("; ") };
   return refuse(`cannot move the primary of ${dataStore.name}: ${refusals.join("; ")}`);
+}
+
+/** STATE-1. Describes the member's copies of following state that have one of these codes. */
+function copiesOf(
+  { dataStore, request }: SwitchoverFacts,
+  report: MemberReport | undefined,
+  codes: readonly CopyHealth[],
+): readonly string[] {
+  if (request.acceptsStateLoss) return [];
+  return (dataStore.followingState ?? []).flatMap(({ name }) => {
+    const { code = "starting", text = `the copy of ${name} has not been checked yet` } =
+      copyOf(report, name) ?? {};
+    return codes.includes(code as CopyHealth) ? [text] : [];
+  });
 }

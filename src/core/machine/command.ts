@@ -219,6 +219,8 @@ export type MemberOp =
       readonly unlessSessions?: "work" | "any";
       /** Clients are waiting already, and a primary without writes usually stops without a checkpoint. */
       readonly skipsCheckpoint?: true;
+      /** The singletons that serve requests keep running until those are held. */
+      readonly keepsServices?: true;
     }
   /** Shuts the primary down cleanly, and reports its final WAL position. */
   | { readonly kind: "stop-in-order" }

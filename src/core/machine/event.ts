@@ -2,6 +2,7 @@
 
 import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { ExternalWriter } from "../model/database/external.ts";
+import type { StateHold } from "../model/database/following-state.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
@@ -103,6 +104,7 @@ export type AgentEventBody =
   | { readonly kind: "external-writer"; readonly dataStore: StoreName; readonly writer: ExternalWriter }
   /** Read-only service needs the local member to run, or no longer does. */
   | { readonly kind: "standby-wanted"; readonly dataStore: StoreName; readonly isWanted: boolean }
+  | { readonly kind: "state-reported"; readonly dataStore: StoreName; readonly report: StateReport }
   /** `blocker` is the title of an open operation, or empty (FAILBACK-4). */
   | { readonly kind: "failback-blocked"; readonly dataStore: StoreName; readonly blocker: string }
   /** The reports of the local edges and fencers, or the list of unresponsive data planes, have changed. */
@@ -120,6 +122,15 @@ export type AgentEventBody =
   | { readonly kind: "recovery-excluded" }
   /** The result of a `validate` command: synthetic checks through this region's edge. */
   | { readonly kind: "validated"; readonly id: number; readonly ok: boolean; readonly because: string };
+
+/** What the following state of the local primary needs. */
+export interface StateReport {
+  readonly epoch: Epoch;
+  /** Absent if its clients may continue. */
+  readonly hold?: StateHold;
+  /** The result of the step `state` of a planned change. An empty `problem` lets the change continue. */
+  readonly sync?: { readonly request: string; readonly synced: readonly string[]; readonly problem: string };
+}
 
 export type SharedRecord =
   | LeaseRecord

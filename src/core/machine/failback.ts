@@ -14,6 +14,7 @@
  */
 
 import { majoritySees } from "../decide/usability.ts";
+import { hasUnhealthyCopy } from "../model/database/following-state.ts";
 import { hostOf } from "../model/hosts.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../model/record.ts";
@@ -23,6 +24,7 @@ import { standbysAndFollowers } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { requestedLevel } from "../model/traffic/degradation.ts";
+import { isPrimaryOnly } from "../model/traffic/primary-only.ts";
 import { votersOf } from "../model/voters.ts";
 import {
   type DataStoreDraft,
@@ -145,6 +147,7 @@ function whyDegraded(
     if (report.damaged || report.full) return `the disk of ${name} is ${report.full ? "full" : "damaged"}`;
     if (report.storage && report.storage.condition !== "ok")
       return `the storage of ${name} is ${report.storage.condition}`;
+    if (hasUnhealthyCopy(report)) return `a copy of following state beside ${name} is unhealthy`;
     if (hasUnresponsiveGate(report)) return unresponsiveGateText(name);
     if (!standbysAndFollowers(record.durable).some(({ member }) => member === name))
       return `${name} is not published`;
@@ -153,12 +156,15 @@ function whyDegraded(
     (other) => other.dataStore.name !== draft.dataStore.name && !hasPrimary(other),
   );
   if (withoutPrimary) return `${withoutPrimary.dataStore.name} has no primary`;
-  for (const { name, dataStores, endpoints } of topology.services) {
+  for (const service of topology.services) {
+    const { name, dataStores, endpoints } = service;
     if (!dataStores.includes(draft.dataStore.name)) continue;
     const level = levels[name];
     if (level && requestedLevel(level.record) > 0)
       return `${name} is at level ${requestedLevel(level.record)}`;
-    const runsInPreferredRegion = endpoints.some(({ region }) => region === preferred.region);
+    // The table lists only the primary's region for a `primary-only` service.
+    const runsInPreferredRegion =
+      !isPrimaryOnly(service) && endpoints.some(({ region }) => region === preferred.region);
     const targets = routing.signed?.table.services[name]?.targets ?? [];
     if (runsInPreferredRegion && !targets.some(({ region }) => region === preferred.region))
       return `${name} does not answer in ${preferred.region}`;

@@ -155,12 +155,25 @@ export function isPreparing({ log }: PlannedChange): boolean {
   return log.every(({ step, event }) => step === "prepare" && event !== "succeeded");
 }
 
+/** In the second step, if there is one, following state moves. It can last seconds, and the gate stays open too. */
+export function isMovingState(change: PlannedChange): boolean {
+  const isUnfinished = change.log.every(
+    ({ step, event }) => step === "prepare" || (step === "state" && event !== "succeeded"),
+  );
+  return change.movesState === true && isUnfinished && !isPreparing(change);
+}
+
+/** Whether the primary still serves SQL as if there were no change. */
+export function isBeforePause(change: PlannedChange): boolean {
+  return isPreparing(change) || isMovingState(change);
+}
+
 /** Whether the preparation needs more than one operation. */
 export function awaitsCheckpoint(change: PlannedChange): boolean {
   return isPreparing(change) && change.log[0]?.event === "unknown";
 }
 
-/** A planned change suspends changes of the commit quorum and of the RPO bound, except during a long checkpoint. */
+/** A planned change suspends changes of the commit quorum and of the RPO bound, except during its long steps. */
 export function suspendsQuorum({ change }: HolderState): boolean {
-  return change !== null && !awaitsCheckpoint(change);
+  return change !== null && !awaitsCheckpoint(change) && !isMovingState(change);
 }

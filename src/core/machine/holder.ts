@@ -48,6 +48,7 @@ import { invalidateRouting } from "./routing.ts";
 import { rpoDueAt } from "./rpo/bound.ts";
 import { trackWrites } from "./rpo-hold/rpo-hold.ts";
 import { awaitsFinalSeals } from "./short-deadline/provisional-seals.ts";
+import { advanceStateHold, stateFieldsOf } from "./singletons/following-state.ts";
 import { awaitsWarmStart } from "./startup/cold-start.ts";
 import { advanceChange } from "./switchover.ts";
 
@@ -270,6 +271,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
         ...promotionOf(record, promoted),
       },
       handover: null,
+      ...stateFieldsOf(draft, record),
       because: record.because,
     });
   }
@@ -405,6 +407,7 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
     sendGateMode(context, draft);
   if (draft.dataStore.replication === "asynchronous") advanceAsynchronous(context, draft, record);
   else advanceQuorum(context, draft, record);
+  advanceStateHold(context, draft, record);
   advanceChange(context, draft, record);
   // The writes above renew the lease too. They come first, because a slow store leaves no gap between renewals.
   renew();

@@ -11,6 +11,7 @@ import { recordedStallOf } from "./moves/storage.ts";
 import { reportsOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
+import { stateLossOf } from "./singletons/following-state.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { completeRequest } from "./switchover.ts";
 import { writeGapOf } from "./write-gap.ts";
@@ -53,6 +54,7 @@ export function openIncident(
     kind === "failover" && before
       ? `${whyEnded(before, draft, isEarly)}; ${claimed.because}`
       : claimed.because;
+  const stateLoss = stateLossOf(draft, claimed);
   const record: IncidentRecord = {
     schema: 1,
     id: `${draft.dataStore.name}-${claimed.epoch}`,
@@ -89,6 +91,7 @@ export function openIncident(
     ...(request && { request: request.id }),
     ...(kind === "failover" && draft.proof?.approval && { isApproved: true }),
     ...(isRestoring(claimed) && { isRestore: true }),
+    ...(stateLoss && { stateLoss }),
   };
   draft.incident = {
     record,

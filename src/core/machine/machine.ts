@@ -180,6 +180,10 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.isStandbyWanted = event.isWanted;
       });
+    case "state-reported":
+      return forAll(context, (draft) => {
+        if (draft.dataStore.name === event.dataStore) draft.stateReport = event.report;
+      });
     case "failback-blocked":
       return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.failbackBlocker = event.blocker;
@@ -314,7 +318,8 @@ function handleLeaseRecord(
   if (
     before?.epoch !== record?.epoch ||
     before?.phase !== record?.phase ||
-    before?.handover !== record?.handover
+    before?.handover !== record?.handover ||
+    before?.stateHold !== record?.stateHold
   )
     invalidateRouting(context);
   if (isOwnWrite) confirmFromWatch(context, draft, revision, before ?? null);
@@ -403,6 +408,9 @@ function applyConfirmedWrite(
     case "announce":
       invalidateRouting(context);
       handleStepOutcome(context, draft, "announce", "succeeded", "");
+      break;
+    case "state-hold":
+      invalidateRouting(context);
       break;
     case "vacate":
       draft.holderState = null;

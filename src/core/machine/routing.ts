@@ -284,6 +284,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
           epoch: record.epoch,
           writer: record.holder,
           changing: record.handover !== null,
+          stateHold: record.stateHold,
           history,
           holdMs,
           isStalled,
@@ -292,6 +293,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
           epoch: record.primary?.epoch ?? 0,
           writer: record.primary?.member ?? null,
           changing: true,
+          stateHold: record.stateHold,
           history,
           holdMs,
         };

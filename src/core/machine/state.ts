@@ -50,6 +50,7 @@ import type { StorageWatch } from "../observe/storage.ts";
 import type { Observation } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
+import type { StateReport } from "./event.ts";
 import { type Timing, timing } from "./timing.ts";
 
 export type Draft<T> = { -readonly [K in keyof T]: T[K] };
@@ -220,6 +221,7 @@ export interface DataStoreState {
   readonly cutover?: CutoverRequest | null;
   /** The title of the open operation that an automatic failback waits for, if any (FAILBACK-4). */
   readonly failbackBlocker?: string;
+  readonly stateReport?: StateReport;
   /** Whether read-only service needs the local member to run (READONLY-1). */
   readonly isStandbyWanted?: boolean;
   /** The last direct report that a primary has stopped (FOLLOWER-6), with the `boot` of its agent. */
@@ -297,7 +299,15 @@ export interface LeaseWrite {
   readonly id: number;
   readonly sentAt: InstantMs;
   readonly record: LeaseRecord;
-  readonly purpose: "bootstrap" | "claim" | "renew" | "commit" | "publish" | "announce" | "vacate";
+  readonly purpose:
+    | "bootstrap"
+    | "claim"
+    | "renew"
+    | "commit"
+    | "publish"
+    | "announce"
+    | "state-hold"
+    | "vacate";
 }
 
 /** The state of the lease holder during one epoch. */
@@ -441,6 +451,8 @@ export interface PlannedChange {
   readonly isUrgent?: true;
   /** No client can write until this change is done. */
   readonly isOutage?: true;
+  /** Set if the change has the step `state`, in which following state moves (STATE-1). */
+  readonly movesState?: true;
 }
 
 /** The local member: its last inspection and the operations running on it. */

@@ -1,5 +1,5 @@
 /**
- * A planned change of primary, run by the holder of the lease: announce, prepare, hold, drain, stop, then vacate the lease for the target.
+ * A planned change of primary, run by the holder of the lease: prepare, move following state, announce, hold, drain, stop, then vacate the lease for the target.
  * If a step before the stop fails, the holder undoes the change. After the stop it can only go forward (SAGA-3).
  *
  * A target that misses the end of the WAL cannot take over. So it must flush a new record before writes are held, and again if the
@@ -9,6 +9,7 @@
 import { nextSagaStep, type SagaEntry, type SagaStep } from "../act/saga.ts";
 import type { SwitchoverDecision } from "../decide/switchover.ts";
 import { stopsWrites } from "../decide/voluntary-move.ts";
+import { movedState } from "../model/database/following-state.ts";
 import { describeBacklog, isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
@@ -52,11 +53,15 @@ import type { PlannedChange } from "./state.ts";
 
 const steps: readonly SagaStep[] = [
   { name: "prepare", undoable: false },
+  // The host undoes this step by itself when the change ends.
+  { name: "state", undoable: false },
   { name: "announce", undoable: true },
   { name: "hold", undoable: false },
   { name: "drain", undoable: true },
   { name: "stop", undoable: false, pointOfNoReturn: true },
 ];
+
+const stepsWithoutState = steps.filter(({ name }) => name !== "state");
 
 export function advanceChange(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const { holderState } = draft;
@@ -67,7 +72,10 @@ export function advanceChange(context: TransitionContext, draft: DataStoreDraft,
     draft.waitReason = holderState.change.sessionWait
       ? `the planned change waits for SQL sessions: ${holderState.change.sessionWait.sessions}`
       : `${draft.member} writes its dirty buffers ${holderState.change.inPlace ? "" : `and lets ${holderState.change.to} warm its cache `}before it stops, and serves clients meanwhile`;
-  const next = nextSagaStep(steps, holderState.change.log);
+  const next = nextSagaStep(
+    holderState.change.movesState ? steps : stepsWithoutState,
+    holderState.change.log,
+  );
   switch (next.kind) {
     case "run":
       return runStep(context, draft, record, next.step);
@@ -228,7 +236,8 @@ function beginChange(
   draft: DataStoreDraft,
   change: Pick<PlannedChange, "request" | "to" | "inPlace" | "isUrgent" | "isOutage">,
 ): void {
-  patchHolderState(draft, { change: { ...change, log: [] } });
+  const movesState = !change.inPlace && 0 < movedState(draft.dataStore).length;
+  patchHolderState(draft, { change: { ...change, ...(movesState && { movesState }), log: [] } });
   scheduleWakeUp(draft, context.at);
 }
 
@@ -259,6 +268,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
         {
           kind: "prepare-stop",
           ...(change.isOutage && { skipsCheckpoint: true }),
+          ...(change.movesState && { keepsServices: true }),
           ...(record.handover === null && {
             ...nextPrimaryOf(draft, change),
             ...sessionCheck(context, draft, change),
@@ -266,6 +276,8 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
         },
         30_000,
       );
+    case "state":
+      return logStep(context, draft, step, "started");
     case "announce":
       if (draft.write || (isFirst && awaitsTargetReport(context, draft, change))) return;
       logStep(context, draft, step, "started");
@@ -273,7 +285,11 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
         ...record,
         ...movesToRecord(context, draft, record),
         renewal: record.renewal + 1,
-        handover: { to: change.to, request: change.request },
+        handover: {
+          to: change.to,
+          request: change.request,
+          ...(change.movesState && { syncedState: draft.stateReport?.sync?.synced }),
+        },
       });
     case "hold":
       logStep(context, draft, step, "started");
@@ -342,7 +358,7 @@ function nextPrimaryOf(
   return { next: { member: member.name, region: member.region, gate: member.gate } };
 }
 
-/** Completes the `hold` step, which has no reply, once all edges hold requests or its time is up. */
+/** Completes a step that has no reply: `state` when the host has reported it, and `hold` once all edges hold requests or its time is up. */
 function pollStep(
   context: TransitionContext,
   draft: DataStoreDraft,
@@ -351,6 +367,11 @@ function pollStep(
   undoing: boolean,
 ): void {
   const change = draft.holderState?.change;
+  const sync = draft.stateReport?.sync;
+  if (step === "state" && sync && sync.request === change?.request) {
+    logStep(context, draft, step, sync.problem ? "failed" : "succeeded", sync.problem);
+    return scheduleWakeUp(draft, context.at);
+  }
   if (!change || undoing || step !== "hold") return;
   const startedAt = change.log.findLast((entry) => entry.step === step)?.at ?? context.at;
   const table = context.state.routing.signed?.table;

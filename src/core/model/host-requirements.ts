@@ -113,6 +113,7 @@ function ofDataStore(store: DataStore, host: HostName, data: DataRequirements | 
   for (const name of [...declared, ...extensions])
     all.push({ kind: "extension", name, major, member, isDeclared: declared.includes(name) });
   for (const { name } of store.singletons ?? []) all.push({ kind: "singleton", name });
+  for (const { name } of store.followingState ?? []) all.push({ kind: "hook", name });
   for (const name of store.onRoleChange ?? []) all.push({ kind: "hook", name });
   if (store.archive?.proveFolder) all.push({ kind: "directory", name: store.archive.proveFolder });
   const credentials = destinations.map((to) => (to.kind === "folder" ? undefined : to.credentialsFile));

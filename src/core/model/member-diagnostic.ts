@@ -14,6 +14,8 @@ export interface MemberDiagnostic {
   readonly text: string;
   /** Set if the diagnostic is about something that a change of primary would lose, such as a replication slot. */
   readonly isLostByChange?: true | undefined;
+  /** For a standby's copy of following state: it has every write that is older than this. Absent if that is unknown. */
+  readonly lagMs?: number | undefined;
 }
 
 /** Diagnostics that also have their own status field, in display order. New diagnostics need no field. */

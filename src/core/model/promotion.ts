@@ -1,5 +1,6 @@
 /** Rules of promotion, and the one ranking of candidates that failovers, switchovers and the status share. */
 
+import { hasUnhealthyCopy } from "./database/following-state.ts";
 import type { AbandonedPrimary } from "./database/reachability.ts";
 import { delayClass } from "./database/time-to-serve.ts";
 import { hostOfMember } from "./hosts.ts";
@@ -76,7 +77,7 @@ export function hostRank(facts: RankingFacts, member: MemberName): number {
   return 3 * conditionRank(facts, member) + locationRank(facts, member);
 }
 
-/** The rank is 0 for a healthy host, 1 if it is drained or its storage is slow, and 2 if it could not serve clients. */
+/** The rank is 0 for a healthy host, 1 if it is drained, its storage is slow or its following state is unhealthy, and 2 if it could not serve clients. */
 function conditionRank(
   { dataStore, drained, reports, unreachable }: RankingFacts,
   member: MemberName,
@@ -85,7 +86,7 @@ function conditionRank(
   const report = reports.get(member);
   if (report?.full || report?.storage?.condition === "stalled" || hasUnresponsiveGate(report)) return 2;
   const isDrained = dataStore.members.some((one) => one.name === member && isInAnyScope(drained, one));
-  return isDrained || report?.storage?.condition === "slow" ? 1 : 0;
+  return isDrained || report?.storage?.condition === "slow" || hasUnhealthyCopy(report) ? 1 : 0;
 }
 
 /** The rank is 0 in the region of the last primary, 1 in another region, and 2 in an unsuited region. `groupRegions` adds a fraction. */

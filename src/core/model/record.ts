@@ -4,6 +4,7 @@
  */
 
 import type { ActiveActiveReport } from "./database/active-active.ts";
+import type { StateFailovers, StateHold } from "./database/following-state.ts";
 import type { DivergedWrites } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type {
@@ -73,6 +74,10 @@ export interface LeaseRecord {
   readonly durable: DurableSet;
   /** A planned change of holder, while it is under way. */
   readonly handover: Handover | null;
+  /** Set while edges hold the clients of following state (STATE-3). */
+  readonly stateHold?: StateHold | undefined;
+  /** Absent until a primary has taken over without all of its following state (STATE-2). */
+  readonly stateFailovers?: StateFailovers | undefined;
   /** The hosts that vote on this lease, with their regions (VOTER-2, `votersOn`). Absent in 0.1.0, which counts every region. */
   readonly voters?: readonly string[] | undefined;
   /** The lease duration that the holder relies on (LEASE-8). Absent in 0.1.0; each agent then uses its own profile. */
@@ -190,6 +195,8 @@ export interface Handover {
   readonly to: MemberName;
   /** The ID of the request that started the handover. */
   readonly request: string;
+  /** The following state of which the target has every write (STATE-1). */
+  readonly syncedState?: readonly string[] | undefined;
 }
 
 /** A member's report that one agent sends directly to another, bypassing the control store. */
@@ -456,6 +463,8 @@ export interface RequestRecord {
   readonly restore?: RestoreTarget | undefined;
   /** `switchover` and `failback` only. */
   readonly sessions?: SessionPolicy | undefined;
+  /** `switchover` only: following state that cannot be synchronized does not prevent it. */
+  readonly acceptsStateLoss?: boolean | undefined;
   /** `approve` and `allow-data-loss` of an external data store: the region whose database is off, and needs no fence. */
   readonly confirmOff?: RegionName | undefined;
   /** Names the SQL sessions that could not move, once the old primary has drained. */
@@ -470,7 +479,7 @@ export function isOpenRequest({ status }: Pick<RequestRecord, "status">): boolea
 
 type RequestArguments = Pick<
   RequestRecord,
-  "kind" | "dataStore" | "toRegion" | "toMember" | "sessions" | "restore"
+  "kind" | "dataStore" | "toRegion" | "toMember" | "sessions" | "restore" | "acceptsStateLoss"
 >;
 
 /** Whether both ask for the same change, in whichever epoch. */
@@ -481,6 +490,7 @@ export function isSameRequest(a: RequestArguments, b: RequestArguments): boolean
     a.toRegion === b.toRegion &&
     a.toMember === b.toMember &&
     a.sessions?.keep === b.sessions?.keep &&
+    a.acceptsStateLoss === b.acceptsStateLoss &&
     a.restore?.to === b.restore?.to &&
     a.restore?.branch === b.restore?.branch &&
     a.restore?.acceptsSuspectBackup === b.restore?.acceptsSuspectBackup &&

@@ -1,5 +1,6 @@
 /** The routing table: which regions serve each service, and which members are primary. Every data plane applies it. */
 
+import type { StateHold } from "./database/following-state.ts";
 import type { Epoch, Generation, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { TimelineFork } from "./record.ts";
 import type { WallMs } from "./time.ts";
@@ -65,6 +66,8 @@ export interface StoreRoute {
   readonly changing: boolean;
   /** Commits wait for seconds, so edges hold unsafe HTTP requests. Edges before 0.6 ignore it. */
   readonly stalled?: boolean | undefined;
+  /** STATE-3 */
+  readonly stateHold?: StateHold | undefined;
   /** Edges hold SQL sessions this much longer than usual, for a planned pause. */
   readonly holdMs?: number | undefined;
   /**
@@ -118,6 +121,8 @@ export interface ServiceRoute {
   readonly traffic?: TrafficRules;
   /** If this field is absent, each edge prefers its own region. */
   readonly prefer?: Preference;
+  /** The targets are only those beside the primary, and all requests wait while it changes. */
+  readonly isPrimaryOnly?: boolean;
   /** This and the following fields are absent unless the topology configures them. */
   readonly grpc?: GrpcMethods;
   /** Region -> the declared version of the service, for logs, spans and outcomes. A target's own `version` takes precedence. */

@@ -7,6 +7,7 @@ import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
 import type { ArchiveView } from "./archive.ts";
 import type { ActiveActiveReport } from "./database/active-active.ts";
 import type { ExternalView } from "./database/external.ts";
+import type { StateLoss } from "./database/following-state.ts";
 import type { LossView } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { CommitWait } from "./database/storage.ts";
@@ -267,6 +268,8 @@ export interface PrimaryMove {
   readonly at: WallMs;
   /** The new primary had no proof of every acknowledged write. */
   readonly mayHaveLostWrites: boolean;
+  /** Set if following state, such as uploads, may lack writes: their maximum age by name, or null if it is unknown. */
+  readonly stateLoss?: StateLoss;
 }
 
 /** The members and the WAL copy. */
@@ -504,6 +507,7 @@ export interface RequestBody {
   /** `restore` only. */
   readonly restore?: RestoreTarget | undefined;
   readonly sessions?: RequestRecord["sessions"];
+  readonly acceptsStateLoss?: RequestRecord["acceptsStateLoss"];
   readonly confirmOff?: RequestRecord["confirmOff"];
 }
 

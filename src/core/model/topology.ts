@@ -3,6 +3,7 @@
 import type { Guardrail } from "./access/guardrail.ts";
 import type { TableRule } from "./database/active-active.ts";
 import type { ExternalStore } from "./database/external.ts";
+import type { FollowingState } from "./database/following-state.ts";
 import type { PostgresConfig } from "./database/postgres.ts";
 import type { StoragePolicy } from "./database/storage.ts";
 import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
@@ -179,6 +180,7 @@ export interface DataStore extends PostgresConfig {
   readonly singletons?: readonly Singleton[];
   /** Commands that each member's host runs when the primary changes. */
   readonly onRoleChange?: readonly string[];
+  readonly followingState?: readonly FollowingState[];
   readonly tcpRoutes?: readonly TcpRoute[];
   /** Named queries that validate the data at the end of a plan. */
   readonly checks?: Readonly<Record<string, DataCheck>>;
@@ -193,6 +195,8 @@ export interface Singleton {
   readonly name: string;
   /** Between SIGTERM and SIGKILL in a planned stop. */
   readonly stopTimeoutMs: SpanMs;
+  /** The `primary-only` service that this command is. */
+  readonly serves?: ServiceName;
 }
 
 /** Listeners at edges that forward to a server in the region of the primary. */

@@ -4,6 +4,7 @@
  */
 
 import type { UsersRecord } from "../model/access/users.ts";
+import { describeStateLoss, movedState, stateLossOn } from "../model/database/following-state.ts";
 import { type Diagnostic, diagnostic, type Severity } from "../model/diagnostic.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
 import { hasUnloggedTables } from "../model/member-diagnostic.ts";
@@ -153,7 +154,12 @@ export function lossOf(
               : affectedStores.length === 0
                 ? "writes continue"
                 : pauseText(pauseMs, count, replayMs),
-            ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
+            ...(isStop || affectedStores.length === 0
+              ? []
+              : [
+                  lossText(facts.topology, affectedStores),
+                  ...stateLossTexts(facts.topology, affectedStores, lost),
+                ]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
             ...(waiting ? [waiting.text] : []),
             ...caching.texts,
@@ -388,5 +394,30 @@ function lossText({ dataStores }: Topology, affectedStores: readonly DataStoreVi
   const bytes = Math.max(0, ...lacking);
   if (bytes > 0) return `the last ${describeSize(bytes)} of changes lost`;
   const isBypassed = affectedStores.some((store) => store.early !== undefined || hasUnloggedTables(store));
-  return isBypassed ? "writes that bypass the standbys lost" : "nothing lost";
+  return isBypassed ? "writes that bypass the standbys lost" : "no database write lost";
+}
+
+/** The bound is that of the worst surviving copy, because the database's WAL decides which standby takes over. */
+function stateLossTexts(
+  { dataStores }: Topology,
+  affectedStores: readonly DataStoreView[],
+  lost: readonly RegionName[],
+): readonly string[] {
+  return affectedStores.flatMap(({ name, members }) => {
+    const store = dataStores.find((one) => one.name === name);
+    const states = movedState(store ?? {});
+    const losses = members
+      .filter(
+        (member) =>
+          !lost.includes(member.region) &&
+          store?.members.some((one) => one.name === member.name && one.promotable),
+      )
+      .map((member) => stateLossOn(member, states));
+    const worst = states.map((state) => {
+      const bounds = losses.map((loss) => loss[state.name] ?? Number.POSITIVE_INFINITY);
+      const maxMs = Math.max(...bounds);
+      return [state.name, Number.isFinite(maxMs) ? maxMs : null] as const;
+    });
+    return states.length === 0 ? [] : [`${describeStateLoss(Object.fromEntries(worst))} lost`];
+  });
 }

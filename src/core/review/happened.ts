@@ -1,4 +1,5 @@
 /** What has happened, for the headline: which regions are lost, when a primary moved, and whether writes were lost. */
+import { describeStateLoss } from "../model/database/following-state.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
 import type { DataStoreView, PrimaryMove, StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -39,7 +40,8 @@ export function primaryMoves({ dataStores, saidAt }: StatusView): readonly strin
     const { name, lastMove: move } = store;
     if (move === undefined || saidAt === undefined) return [];
     const ageMs = Math.max(0, saidAt - move.at);
-    const loss = describeLoss(store, move);
+    const stateLoss = move.stateLoss ? `; ${describeStateLoss(move.stateLoss)} may have been lost` : "";
+    const loss = describeLoss(store, move) + stateLoss;
     const isShown = ageMs < (move.kind === "failover" ? failoverShownMs : plannedShownMs);
     return isShown ? [{ name, ageMs, change: describeChange(move), loss }] : [];
   });
@@ -65,5 +67,7 @@ function describeLoss({ losses = [], epoch }: DataStoreView, move: PrimaryMove):
   const known = losses.filter((loss) => epoch - 1 <= loss.epoch && loss.transactions !== undefined);
   if (known.length > 0) return "writes were lost";
   if (move.mayHaveLostWrites) return "writes may have been lost";
-  return losses.length > 0 ? "an earlier loss of writes is not settled" : "no synchronous commit was lost";
+  return losses.length > 0
+    ? "an earlier loss of writes is not settled"
+    : "no synchronous database write was lost";
 }

@@ -5,6 +5,7 @@
  * Times are milliseconds after `impactAt`, this agent's earliest evidence of the fault. For a silent primary
  * that is the last observed renewal, so every figure is an upper bound.
  */
+import type { StateLoss } from "../model/database/following-state.ts";
 import type { Epoch, HostName, MemberName, StoreName } from "../model/id.ts";
 import { shortDeadlineMinMs } from "../model/profile.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -36,6 +37,8 @@ export interface IncidentRecord {
   readonly isApproved?: true;
   /** Set if the new primary started from restored data. `kind` is then `switchover`, which all versions know. */
   readonly isRestore?: true;
+  /** Set if the new primary's copies of following state may lack writes (STATE-2). */
+  readonly stateLoss?: StateLoss;
 }
 
 /** A time is null if the event has not happened. */

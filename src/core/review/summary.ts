@@ -1,5 +1,6 @@
 /** The first paragraph of a review: the impact on users, what changed, and how soon the fault was noticed. */
 
+import { describeStateLoss } from "../model/database/following-state.ts";
 import type { AlertRecord } from "../model/notification.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
 import type { RequestRecord } from "../model/record.ts";
@@ -54,6 +55,11 @@ export function summaryOf(facts: Facts): readonly string[] {
     ...(incidents.length === 0 ? [] : [`What changed: ${describeNames([...titles].map(timesText))}.`]),
     ...incidents.flatMap(({ isRestore, because }) =>
       isRestore ? [`${because}; its previous data was set aside, including acknowledged writes.`] : [],
+    ),
+    ...incidents.flatMap(({ stateLoss, to }) =>
+      stateLoss
+        ? [`Outside the database, ${describeStateLoss(stateLoss)} may have been lost when ${to} took over.`]
+        : [],
     ),
     ...incidents.flatMap((incident) => approvalText(incident, operatorRequests)),
     ...runs.map(planText),

@@ -1,16 +1,20 @@
 /** Risks that no grade of readiness covers, such as state that Holdfast neither replicates nor observes. */
+import { movedState } from "../model/database/following-state.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
 import type { Unprotected } from "../model/review/readiness.ts";
 import type { Topology } from "../model/topology.ts";
 
 export function unprotectedIn({ dataStores }: Pick<Topology, "dataStores">): readonly Unprotected[] {
   const singletons = dataStores.flatMap((store) => (store.singletons ?? []).map(({ name }) => name));
-  const routes = dataStores.flatMap((store) => (store.tcpRoutes ?? []).map(({ name }) => ({ name, store })));
+  const following = dataStores.flatMap((store) => (store.followingState ?? []).map(({ name }) => name));
+  const routes = dataStores
+    .filter((store) => movedState(store).length === 0)
+    .flatMap((store) => (store.tcpRoutes ?? []).map(({ name }) => ({ name, store })));
   return [
     {
       key: "local-files",
-      text: "files that a service writes to its own disk are lost with its region",
-      advice: "keep them in the database or in a replicated bucket",
+      text: `files and queues${following.length > 0 ? ` other than ${following.join(", ")}` : ""} that are on a service's own disk are lost with its region`,
+      advice: "list them under followingState of a DataStore",
     },
     {
       key: "in-memory-sessions",
@@ -25,7 +29,7 @@ export function unprotectedIn({ dataStores }: Pick<Topology, "dataStores">): rea
     ...routes.map(({ name, store }) => ({
       key: `tcp-route/${store.name}/${name}`,
       text: `the servers behind the TCP route ${name} can lose writes when the primary of ${store.name} changes`,
-      advice: "monitor their health and replication lag yourself",
+      advice: "list them under followingState, so that a switchover waits for them",
     })),
     ...readsWithoutPrimary(dataStores),
   ];

@@ -8,6 +8,7 @@
  */
 
 import type { ExternalStore, ExternalWriter } from "../model/database/external.ts";
+import { type StateHold, stateSyncTimeoutMs } from "../model/database/following-state.ts";
 import type { Generation, HostName, RegionName, ServiceName, StoreName } from "../model/id.ts";
 import {
   intactSinceOf,
@@ -23,6 +24,7 @@ import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
 import { callGraphOf, type GraphRoute } from "../model/traffic/call-graph.ts";
 import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../model/traffic/drain.ts";
+import { besidePrimary, isPrimaryOnly } from "../model/traffic/primary-only.ts";
 import { responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
@@ -64,6 +66,7 @@ export interface StoreFact {
   /** Committed primary, or null. */
   readonly writer: string | null;
   readonly changing: boolean;
+  readonly stateHold?: StateHold | undefined;
   readonly holdMs?: number | undefined;
   readonly isStalled?: boolean | undefined;
   readonly history?: StoreHistory | undefined;
@@ -91,7 +94,17 @@ export function compileTable(request: CompileArguments): RoutingTable {
     regions: regionsOf(topology, facts),
     health: facts.health,
   };
-  const regions = drainRegions(topology, drainFacts);
+  const placed = topology.services.map((service) => {
+    if (!isPrimaryOnly(service)) return service;
+    const store = service.dataStores[0] ?? "";
+    const primary = latestFact(store, facts, previous).writer ?? undefined;
+    return withStatePause(
+      besidePrimary(topology, service, primary),
+      topology,
+      facts.stores[store]?.stateHold,
+    );
+  });
+  const regions = drainRegions({ services: placed }, drainFacts);
   const withLocalReads = storesWithLocalReads(topology);
   const stores = Object.fromEntries(
     topology.dataStores.map((store) => {
@@ -136,7 +149,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
     previous?.topology === topology.digest &&
     isSameJson(previous.regions, regions);
   const services = Object.fromEntries(
-    topology.services.map((service) => {
+    placed.map((service) => {
       const previousRoute = previous?.services[service.name];
       if (canReuseRoutes && previousRoute && isRouteUnchanged(previousRoute, service, facts, regions))
         return [service.name, withPreference(service, previousRoute)];
@@ -172,13 +185,15 @@ export function compileTable(request: CompileArguments): RoutingTable {
   });
 }
 
+/** A planned change that moves following state holds requests for longer than the database's own pause. */
+function withStatePause(service: Service, { dataStores }: Topology, hold: StateHold | undefined): Service {
+  if (hold === undefined || hold === "promotion") return service;
+  const store = dataStores.find(({ name }) => name === service.dataStores[0]);
+  return { ...service, rules: withLongerHold(service, stateSyncTimeoutMs(store ?? {})) };
+}
+
 /** During a planned pause, a request waits at the edge, or in the service for its SQL session. */
-function withLongerHold(
-  { rules }: Service,
-  dataStores: readonly StoreName[],
-  { stores }: RoutingFacts,
-): Service["rules"] {
-  const holdMs = Math.max(0, ...dataStores.map((name) => stores[name]?.holdMs ?? 0));
+function withLongerHold({ rules }: Service, holdMs: number): Service["rules"] {
   if (holdMs === 0 || rules.holdMaxMs === 0) return rules;
   return {
     ...rules,
@@ -258,6 +273,19 @@ function externalRoute(
   };
 }
 
+/** SAFE-5 */
+function latestFact(store: StoreName, facts: RoutingFacts, previous: RoutingTable | null): StoreFact {
+  const [fact, before] = [facts.stores[store], previous?.stores[store]];
+  if (fact && (before?.epoch ?? 0) <= fact.epoch) return fact;
+  return {
+    epoch: before?.epoch ?? 0,
+    writer: before?.writer?.member ?? null,
+    changing: before?.changing ?? false,
+    stateHold: before?.stateHold,
+    history: before?.history,
+  };
+}
+
 function storeRoute(
   store: DataStore,
   facts: RoutingFacts,
@@ -266,15 +294,7 @@ function storeRoute(
 ): StoreRoute {
   const before = previous?.stores[store.name];
   const fact = facts.stores[store.name];
-  const isFactStale = !fact || (before !== undefined && fact.epoch < before.epoch);
-  const latest = isFactStale
-    ? {
-        epoch: before?.epoch ?? 0,
-        writer: before?.writer?.member ?? null,
-        changing: before?.changing ?? false,
-        history: before?.history,
-      }
-    : fact;
+  const latest = latestFact(store.name, facts, previous);
   const member = store.members.find((candidate) => candidate.name === latest.writer);
   const state = member && regions[member.region];
   const allowed = member !== undefined && state !== "forbidden" && state !== "fenced";
@@ -287,6 +307,7 @@ function storeRoute(
     epoch: latest.epoch,
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
     changing: latest.changing,
+    ...(latest.stateHold && { stateHold: latest.stateHold }),
     ...(fact?.isStalled && { stalled: true }),
     ...(fact?.holdMs && { holdMs: fact.holdMs }),
     ...(history ? { history } : 0 < intactSince && { intactSince }),
@@ -313,6 +334,7 @@ function isRouteUnchanged(
     levels !== undefined || facts.levels?.[name] !== undefined || facts.modes[name] !== undefined;
   return (
     !mayBeDegraded &&
+    !route.isPrimaryOnly &&
     !isDrainedInPart &&
     !canaries.some((trial) => trial.service === name) &&
     facts.health[name] === undefined &&
@@ -363,6 +385,7 @@ function serviceRoute(
       undrainedShare(drainFacts.drains, service.name, region) === 0 &&
       !used.some((target) => target.region === region),
   );
+  const neededStores = [...service.dataStores, ...(graph?.requiredStores ?? [])];
   return {
     // No region may serve it. The table says so explicitly, so that it does not look like a mistake (TABLE-2).
     mode: targets.some(isReachable) ? mode : "off",
@@ -370,7 +393,11 @@ function serviceRoute(
     targets: used,
     ...(drained.length > 0 && { drained }),
     allow: service.allow,
-    rules: withLongerHold(service, [...service.dataStores, ...(graph?.requiredStores ?? [])], facts),
+    rules: withLongerHold(
+      service,
+      Math.max(0, ...neededStores.map((name) => facts.stores[name]?.holdMs ?? 0)),
+    ),
+    ...(isPrimaryOnly(service) && { isPrimaryOnly: true }),
     ...(service.traffic && { traffic: service.traffic }),
     ...(service.routes && { routes: service.routes }),
     ...(service.isInternal && { isInternal: true }),

@@ -10,6 +10,7 @@ import type { RegionName } from "../model/id.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { Service, Topology } from "../model/topology.ts";
 import { type Drain, undrainedShare } from "../model/traffic/drain.ts";
+import { isPrimaryOnly } from "../model/traffic/primary-only.ts";
 import { mayServe } from "./choose.ts";
 
 export interface DrainFacts {
@@ -22,7 +23,7 @@ export interface DrainFacts {
 
 /** The states of the regions after all drains. */
 export function drainRegions(
-  { services }: Topology,
+  { services }: Pick<Topology, "services">,
   facts: DrainFacts,
 ): Readonly<Record<RegionName, RegionState>> {
   const fullDrains = facts.drains.filter(
@@ -65,6 +66,7 @@ export function needs(service: Service, region: RegionName, facts: DrainFacts): 
   const usable = service.endpoints
     .filter((endpoint) => endpoint.weight > 0 && mayServe(facts.regions[endpoint.region]))
     .map((endpoint) => endpoint.region);
+  if (isPrimaryOnly(service)) return usable.includes(region);
   const isUp = (name: RegionName) => facts.health[service.name]?.[name] !== "down";
   const isNeededAmong = (allowed: readonly RegionName[]) => {
     const eligible = usable.filter((name) => service.allow.includes(name) && allowed.includes(name));

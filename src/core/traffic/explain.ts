@@ -53,6 +53,8 @@ function explainStores(before: TableContent, after: TableContent): string[] {
     if (from !== to) return [`writer of ${name}: ${from} -> ${to} in epoch ${store.epoch}`];
     if (old?.changing !== store.changing)
       return [`writer of ${name} ${store.changing ? "is being changed" : "stays"}`];
+    if (old.stateHold !== store.stateHold)
+      return [`the clients of the state of ${name} ${store.stateHold ? "are held" : "are released"}`];
     if (old.stalled !== store.stalled)
       return [`commits of ${name} ${store.stalled ? "wait for a standby" : "have resumed"}`];
     return [`${name} is in epoch ${store.epoch}`];

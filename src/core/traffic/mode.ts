@@ -29,6 +29,8 @@ export interface WriteFacts {
   readonly idempotent: boolean;
   /** Whether a primary of this service currently fails from the edge's point of view. */
   readonly primaryFailing: boolean;
+  /** A request to a `primary-only` service is waiting for this one. */
+  readonly isCalledByPrimaryOnly?: boolean;
 }
 
 /**
@@ -36,6 +38,15 @@ export interface WriteFacts {
  * single watch checks whether the primary is back. Hundreds of repeated requests could otherwise keep it down (SAFE-16).
  */
 export function holdForPrimary(table: RoutingTable, service: ServiceRoute, facts: WriteFacts): Admission {
+  if (service.isPrimaryOnly) {
+    const [name = ""] = service.dataStores;
+    const { changing, stateHold } = table.stores[name] ?? {};
+    // The change waits for the caller's request, so holding its call would block both.
+    const isAwaited = stateHold === "requests" && facts.isCalledByPrimaryOnly;
+    // STATE-3. Reads wait too, because the two hosts differ in their files.
+    if (changing || (stateHold && !isAwaited))
+      return { kind: "hold", because: `the primary of ${name} is changing` };
+  }
   for (const name of service.dataStores) {
     const store = table.stores[name];
     // In a long pause, reads would outlast the service's own timeouts, and then the retry budget.

@@ -20,5 +20,7 @@ export function tcpRouteTarget(
 ): Address | null {
   if (!store?.writer || (store.changing && store.external !== "draining") || isFenced(store.writer.member))
     return null;
+  // STATE-3. Requests in flight may still use the route.
+  if (store.stateHold && store.stateHold !== "requests") return null;
   return memberTargets?.[store.writer.member] ?? targets[store.writer.region] ?? null;
 }

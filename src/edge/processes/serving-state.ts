@@ -12,6 +12,8 @@ export interface ServingState {
     readonly active: number;
     /** Retries in flight. */
     readonly repeating: number;
+    /** Unsafe requests that are at an instance. */
+    readonly writing: number;
     /** The degradation level in effect. */
     readonly level: number;
     /** The degradation level that the edge has set by itself. */
@@ -59,6 +61,7 @@ export function mergeStates(states: readonly ServingState[]): ServingState {
       name: (group[0] as { name: string }).name,
       active: sum(group, ({ active }) => active),
       repeating: sum(group, ({ repeating }) => repeating),
+      writing: sum(group, ({ writing }) => writing),
       level: Math.max(...group.map(({ level }) => level)),
       automatic: Math.max(...group.map(({ automatic }) => automatic)),
     })),

@@ -348,6 +348,7 @@ export class Serving implements Frontend {
         name: backend.name,
         active: backend.active,
         repeating: backend.activeRetries,
+        writing: backend.activeWrites,
         level: this.levels.of(backend).current.level,
         automatic: this.levels.of(backend).automatic,
       })),

@@ -50,7 +50,14 @@ export function serviceHold(scope: ExchangeScope, needsPrimary: boolean): Hold |
   const forCallee = calleeHold(scope) ?? optionalReadHold(scope);
   if (forCallee !== null) return forCallee;
   const primaryFailing = needsPrimary && waitsForPrimary(scope);
-  const admission = holdForPrimary(table, route, { safe: !needsPrimary, idempotent, primaryFailing });
+  const isCalledByPrimaryOnly =
+    scope.request.caller?.callerBackends.some((one) => one.route.isPrimaryOnly) === true;
+  const admission = holdForPrimary(table, route, {
+    safe: !needsPrimary,
+    idempotent,
+    primaryFailing,
+    isCalledByPrimaryOnly,
+  });
   if (admission.kind === "hold") return { because: admission.because };
   if (safe) return null;
   if (waitsForCommits(scope)) return holds.stalledCommits;
@@ -81,11 +88,14 @@ function optionalReadHold({ context, backend, request }: ExchangeScope): Hold | 
   return store === undefined ? null : { because: `the primary of ${store} is changing` };
 }
 
-/** HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. */
+/**
+ * HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. So does the restart of
+ * a `primary-only` service, which no other region can cover.
+ */
 export function restartHold({ context, backend }: ExchangeScope, downSince: InstantMs): Hold {
-  const { rules, dataStores } = backend.route;
+  const { rules, dataStores, isPrimaryOnly } = backend.route;
   const mayBeRerouted = backend.reliesOnOtherRegions || context.outages.sawOutageSince(dataStores, downSince);
-  const until = downSince + (mayBeRerouted ? rules.holdMaxMs : restartWaitMs(rules));
+  const until = downSince + (mayBeRerouted || isPrimaryOnly ? rules.holdMaxMs : restartWaitMs(rules));
   return { because: holds.failedTargets.because, until };
 }
 

@@ -238,6 +238,7 @@ export class Tries {
     return new Try(backend, upstream, sent, timeoutMs, this.#listener, context, {
       isRetry,
       isWrite,
+      isUnsafe: !this.#scope.request.safe,
       arrivedAt: this.#accounting.arrivedAt,
     });
   }

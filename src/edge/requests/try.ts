@@ -28,6 +28,8 @@ export interface TryKind {
   readonly isRetry: boolean;
   /** The try counts against the limit on concurrent writes while a primary recovers. */
   readonly isWrite: boolean;
+  /** The method of its request is unsafe. */
+  readonly isUnsafe?: boolean;
   /** When its request arrived at the edge. */
   readonly arrivedAt?: InstantMs;
 }
@@ -49,6 +51,7 @@ export class Try extends Attempt {
   readonly #backend: ServiceBackend;
   readonly #context: ExchangeContext;
   readonly #isRetry: boolean;
+  readonly #isUnsafe: boolean;
   readonly since: InstantMs = monotonicNow();
   /** When the request was completely sent, and the number of tries waiting for the target at that time, including this one. */
   #requestSentAt = this.since;
@@ -89,7 +92,7 @@ export class Try extends Attempt {
     timeoutMs: SpanMs,
     listener: AttemptListener,
     context: ExchangeContext,
-    { isRetry, isWrite, arrivedAt }: TryKind,
+    { isRetry, isWrite, isUnsafe = false, arrivedAt }: TryKind,
   ) {
     super(upstream, request, Math.min(timeoutMs, progressCheckEveryMs(backend.route.rules)), listener);
     this.#backend = backend;
@@ -119,6 +122,8 @@ export class Try extends Attempt {
     this.#trackers = [this.#kindTracker, upstream.tracker];
     for (const tracker of this.#trackers) tracker.inFlight++;
     if (isRetry) backend.activeRetries++;
+    this.#isUnsafe = isUnsafe;
+    if (isUnsafe) backend.activeWrites++;
     this.#holdsWriteSlot = isWrite;
     if (isWrite) backend.writes.began();
   }
@@ -479,6 +484,7 @@ export class Try extends Attempt {
   release(): void {
     if (!this.#holdsSlots) return;
     this.#holdsSlots = false;
+    if (this.#isUnsafe) this.#backend.activeWrites--;
     if (this.#watched !== null) this.target.streams.delete(this.#watched);
     if (this.#isPassive) this.#markActive();
     if (this.#isRetry && !this.#isOverdue) this.#backend.activeRetries--;

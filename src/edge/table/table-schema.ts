@@ -20,6 +20,7 @@ const storeRoute = z.object({
   changing: z.boolean(),
   /** True while commits block for seconds. Edges then hold unsafe HTTP requests. */
   stalled: z.boolean().optional(),
+  stateHold: z.string().optional(),
   holdMs: spanMs.optional(),
   external: z.string().optional(),
   replayAfterLocks: z.boolean().optional(),
@@ -78,6 +79,7 @@ const serviceRoute = z.object({
       overflowIn: z.array(z.string()).optional(),
     })
     .optional(),
+  isPrimaryOnly: z.boolean().optional(),
   drained: z.array(target).optional(),
   relayed: z.array(target).optional(),
   versions: z.record(z.string(), z.string()).optional(),

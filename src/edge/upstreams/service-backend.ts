@@ -61,6 +61,8 @@ export class ServiceBackend {
   /** For the retry budget: requests in flight, including held ones, and retries in flight. */
   active = 0;
   activeRetries = 0;
+  /** Tries of unsafe requests that have not finished, which a move of following state waits for. */
+  activeWrites = 0;
   /** Totals, for `ServiceCheck`. */
   requests = 0;
   successes = 0;

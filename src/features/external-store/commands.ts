@@ -1,65 +1,14 @@
-/** Runs the team's commands for one external data store, and reads the output of `status`. */
-import { z } from "zod";
+/** Runs the team's commands for one external data store. */
+
 import type { ExternalStore } from "../../core/model/database/external.ts";
+import type { Observation } from "../../core/model/database/observation.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HostCommands } from "../../ports/host-commands.ts";
-import type { Observation, WriterRecord } from "./decisions/record.ts";
+import { parseStatus, unobserved } from "../../runtime/status-output.ts";
+import type { WriterRecord } from "./decisions/record.ts";
 
 export type Commands = ReturnType<typeof openCommands>;
-
-const counter = z.int().min(0);
-const statusOutput = z.object({
-  role: z.enum(["primary", "replica", "fenced"]),
-  lagSeconds: z.number().min(0).nullish(),
-  position: z.union([z.string(), z.int()]).nullish(),
-  // A script from before this field may use its name for something else. Its lag then counts as unverified.
-  received: z
-    .union([counter, z.record(z.string(), counter)])
-    .optional()
-    .catch(undefined),
-  problem: z.string().catch(""),
-});
-
-/** Every host's report holds these texts. A client puts the server's error after its own, so both ends are kept. */
-const textEndChars = 250;
-
-function shortened(text: string): string {
-  const line = text.trim().replace(/\s+/g, " ");
-  return line.length <= 2 * textEndChars
-    ? line
-    : `${line.slice(0, textEndChars)} ... ${line.slice(-textEndChars)}`;
-}
-
-const unobserved = (role: "down" | "unknown", problem: string): Observation => ({
-  role,
-  lagMs: null,
-  hasPosition: false,
-  problem,
-});
-
-export function parseStatus(output: string): Observation {
-  try {
-    const { role, lagSeconds, position, received, problem } = statusOutput.parse(JSON.parse(output));
-    const lagMs = role !== "replica" || lagSeconds == null ? null : Math.ceil(lagSeconds * 10) * 100;
-    // A query that fails prints an empty position on both sides, which must not count as equal.
-    const hasPosition = position != null && position !== "";
-    return {
-      role,
-      lagMs,
-      hasPosition,
-      problem: role === "fenced" ? "" : shortened(problem),
-      ...(hasPosition && { position }),
-      ...(received !== undefined && { received }),
-    };
-  } catch {
-    const printed = JSON.stringify(shortened(output));
-    return unobserved(
-      "unknown",
-      `the status command printed ${printed} instead of JSON like {"role":"replica","lagSeconds":0,"position":"0-1-42"}`,
-    );
-  }
-}
 
 export function memberVariables(store: ExternalStore, region: RegionName | null, prefix: string) {
   const address = store.members.find((member) => member.region === region)?.address;

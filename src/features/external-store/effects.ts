@@ -1,5 +1,6 @@
 /** Runs one phase or repair. An exit code alone proves no role, so `status` checks each command's result. */
 import type { ExternalStore } from "../../core/model/database/external.ts";
+import { hasAllOf, type Observation } from "../../core/model/database/observation.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -11,8 +12,7 @@ import { storeTimeoutMs, writeUntilKnown } from "../../runtime/writes.ts";
 import type { Commands } from "./commands.ts";
 import type { Result } from "./decisions/change.ts";
 import type { Effect } from "./decisions/next.ts";
-import { hasAllOf } from "./decisions/positions.ts";
-import { type Change, type Observation, type Repair, responds } from "./decisions/record.ts";
+import { type Change, type Repair, responds } from "./decisions/record.ts";
 
 interface Run {
   readonly ports: Ports;

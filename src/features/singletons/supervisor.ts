@@ -24,8 +24,8 @@ export interface SupervisorOptions {
 export interface Supervisor {
   /** Reconciles the processes with the desired action. Does not wait for a stop. */
   reconcile(): Promise<void>;
-  /** Stops all with their timeouts, and rejects if one is left. */
-  stop(): Promise<void>;
+  /** Stops all with their timeouts, and rejects if one is left. `keepsServices` leaves those that serve requests. */
+  stop(keepsServices?: boolean): Promise<void>;
   /** Kills all at once, and rejects if one is left. */
   kill(signal: AbortSignal): Promise<void>;
   remarks(): readonly MemberDiagnostic[];
@@ -127,9 +127,15 @@ export function createSupervisor(options: SupervisorOptions): Supervisor {
 
   return {
     reconcile,
-    async stop() {
+    async stop(keepsServices) {
       if (isUnused()) return;
-      await Promise.all([...processes.list().keys(), ...stopping.keys()].map((name) => stopOne(name)));
+      const isKept = (name: string) =>
+        keepsServices && singletons.some((one) => one.name === name && one.serves);
+      await Promise.all(
+        [...processes.list().keys(), ...stopping.keys()].flatMap((name) =>
+          isKept(name) ? [] : stopOne(name),
+        ),
+      );
     },
     async kill(signal) {
       if (!isUnused()) await processes.kill(signal);

@@ -182,6 +182,7 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
       },
     }),
     hotPages: () => Promise.resolve([]),
+    refreshCopy: () => Promise.resolve({ role: "replica", lagMs: 0, hasPosition: false, problem: "" }),
     topUpCache: () => Promise.resolve({ isDone: true }),
     upgradePiece: () => Promise.resolve(null),
     wal: () => Promise.resolve(null),

@@ -32,7 +32,7 @@ function after(
 test("the headline names the lost region, the time of the failover, and its cost", () => {
   assert.deepEqual(after(185_000, {}, {}, ["west"]), [
     "Region west is lost",
-    "The primary of db failed over from west to central 3 min ago, and no synchronous commit was lost",
+    "The primary of db failed over from west to central 3 min ago, and no synchronous database write was lost",
   ]);
   assert.match(after(0, { mayHaveLostWrites: true }).join(), /writes may have been lost$/);
   const loss = { id: "1", epoch: 2, member: "pg-west", region: "west", text: "", transactions: 3 };

@@ -174,7 +174,7 @@ test("recently measured failures each get a one-line forecast, and are graded pr
   assert.equal(grade, "proven");
   assert.equal(
     textOf("region/west"),
-    "west lost now: writes back after 2.29 s, nothing lost, load of the other regions at 100 % of the highest load that they have served, proven 12 days ago",
+    "west lost now: writes back after 2.29 s, no database write lost, load of the other regions at 100 % of the highest load that they have served, proven 12 days ago",
   );
   assert.match(textOf("region/east") ?? "", /^east lost now: writes continue, load of the other regions at/);
   assert.match(textOf(`crash/${storeName}`) ?? "", /writes back after 410 ms, proven 12 days ago/);

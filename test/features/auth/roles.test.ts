@@ -70,6 +70,7 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   hostSecrets: { process: { etcdCertificate: "" } },
   outcomeReport: { process: { edges: [] } },
   hotPages: { process: { member: "pg-west" } },
+  refreshCopy: { process: { member: "pg-west", name: "uploads" } },
   topUpCache: { process: { member: "pg-west", request: "r1" } },
   upgradePiece: { process: { member: "pg-west", index: 0 } },
   upgradeMajor: {

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ExternalStore } from "../../../src/core/model/database/external.ts";
-import { parseStatus } from "../../../src/features/external-store/commands.ts";
 import { afterPhase } from "../../../src/features/external-store/decisions/change.ts";
 import { initialRecord } from "../../../src/features/external-store/decisions/record.ts";
 import { automaticFailover } from "../../../src/features/external-store/decisions/requests.ts";
 import { failoverOf } from "../../../src/features/external-store/decisions/verdict.ts";
 import { afterCheck, type Watch } from "../../../src/features/external-store/decisions/watch.ts";
 import { viewExternalStore } from "../../../src/features/external-store/view.ts";
+import { parseStatus } from "../../../src/runtime/status-output.ts";
 
 const regions = ["west", "central", "north"];
 const store: ExternalStore = {

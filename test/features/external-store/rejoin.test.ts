@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/adapters.ts";
-import { parseStatus } from "../../../src/features/external-store/commands.ts";
 import { perform } from "../../../src/features/external-store/effects.ts";
+import { parseStatus } from "../../../src/runtime/status-output.ts";
 
 /** West is fenced, east is the primary, and north reports no lag. `west` is called for each of its checks. */
 async function counts(west: () => object, north: () => object) {

@@ -50,6 +50,7 @@ function deployment() {
             : [];
         return { edge: name, boot: String(edge.startedAt), uptimeMs: now - edge.startedAt, counters };
       },
+      readWrites: () => Promise.reject(new Error("not used")),
       async readAgent(host: string, edges: readonly string[]) {
         reach(host);
         return agents.get(host)?.outcomes.report(edges);

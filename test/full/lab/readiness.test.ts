@@ -57,7 +57,7 @@ test("a drill replaces readiness's computed recovery time with a measured one, a
   assert.ok(findingsOf(first).includes("no-pager"));
   assert.match(
     of(first, "region/eu-west").text,
-    /^eu-west lost now: writes back after .* by computation \(never measured here\), nothing lost/,
+    /^eu-west lost now: writes back after .* by computation \(never measured here\), no database write lost/,
   );
   assert.ok(findingsOf(first).includes("rehearse/region"));
 
@@ -75,7 +75,7 @@ test("a drill replaces readiness's computed recovery time with a measured one, a
     },
   );
   assert.deepEqual([leader.measured, leader.provenAt], [1, null]);
-  assert.match(leader.text, /lost now: writes back after [\d.]+ s, nothing lost/);
+  assert.match(leader.text, /lost now: writes back after [\d.]+ s, no database write lost/);
 
   const lost = command("drill", "run", "region-kill", "--region", "eu-north", "--for", "30s");
   await eventually("the missing region lowers it", 60_000, async () => {

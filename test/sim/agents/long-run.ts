@@ -201,6 +201,7 @@ export class LongRun {
     };
     return {
       readEdge: async (edge) => readingOf(edge),
+      readWrites: () => Promise.reject(new Error("not used")),
       readAgent: async (_host, edges) => ({ readings: edges.map(readingOf), unsupported: [], checks: [] }),
       close: async () => {},
     };

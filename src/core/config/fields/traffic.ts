@@ -96,9 +96,9 @@ export const trafficFields = {
   balance: optional(
     object({
       regions: byDefault(
-        choice("local-first", "shared", "follow-primary", "writes-follow-primary"),
+        choice("local-first", "shared", "follow-primary", "writes-follow-primary", "primary-only"),
         "local-first",
-        "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight. `follow-primary`: the region of the primary first. `writes-follow-primary`: the same for unsafe methods only.",
+        "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight. `follow-primary`: the region of the primary first. `writes-follow-primary`: the same for unsafe methods only. `primary-only`: only the region of the primary; requests wait if the service fails there.",
       ),
       readYourWrites: optional(
         { kind: "boolean" } as const,

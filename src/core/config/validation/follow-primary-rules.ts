@@ -1,4 +1,4 @@
-/** Checks the singletons, role-change hooks and TCP routes of each data store. */
+/** Checks the singletons, role-change hooks, following state and TCP routes of each data store. */
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";
@@ -16,9 +16,14 @@ export function followPrimaryViolations({ DataStore }: Drafts): readonly Violati
     ...duplicateViolations(singletons, "list it once, under one data store: it would run twice"),
     ...DataStore.flatMap((draft) => [
       ...duplicateViolations(
-        (draft.spec.onRoleChange ?? []).map((name, index) =>
-          locatedName(draft, ["onRoleChange", index], name),
-        ),
+        [
+          ...(draft.spec.onRoleChange ?? []).map((name, index) =>
+            locatedName(draft, ["onRoleChange", index], name),
+          ),
+          ...(draft.spec.followingState ?? []).map((entry, index) =>
+            locatedName(draft, ["followingState", index, "run"], entry?.run),
+          ),
+        ],
         "remove one of the two",
       ),
       ...duplicateViolations(
@@ -28,6 +33,7 @@ export function followPrimaryViolations({ DataStore }: Drafts): readonly Violati
         "give each route its own name",
       ),
       ...commandCountViolations(draft),
+      ...rejoinViolations(draft),
       ...activeActiveConflicts(draft),
       ...tcpRouteViolations(draft),
     ]),
@@ -51,7 +57,7 @@ function duplicateViolations(
 }
 
 function commandCountViolations(draft: Draft<"DataStore">): readonly Violation[] {
-  return (["singletons", "onRoleChange"] as const)
+  return (["singletons", "onRoleChange", "followingState"] as const)
     .filter((field) => commandsMax < (draft.spec[field]?.length ?? 0))
     .map((field) => ({
       draft,
@@ -61,9 +67,35 @@ function commandCountViolations(draft: Draft<"DataStore">): readonly Violation[]
     }));
 }
 
+function rejoinViolations(draft: Draft<"DataStore">): readonly Violation[] {
+  return (draft.spec.followingState ?? []).flatMap((entry, index) => {
+    const { rejoinEvery, maxLag, replicatesItself } = entry ?? {};
+    const path = ["spec", "followingState", index, "rejoinEvery"];
+    if (!rejoinEvery) return [];
+    if (replicatesItself)
+      return [
+        {
+          draft,
+          path,
+          message: "state that replicates itself gets no rejoin",
+          hint: "remove rejoinEvery or replicatesItself",
+        },
+      ];
+    if (!maxLag || 2 * rejoinEvery <= maxLag) return [];
+    return [
+      {
+        draft,
+        path,
+        message: "the copies would often be more than maxLag behind",
+        hint: "set maxLag to at least twice rejoinEvery",
+      },
+    ];
+  });
+}
+
 function activeActiveConflicts(draft: Draft<"DataStore">): readonly Violation[] {
   if (draft.spec.writes !== "everywhere") return [];
-  return (["singletons", "onRoleChange", "tcpRoutes"] as const)
+  return (["singletons", "onRoleChange", "followingState", "tcpRoutes"] as const)
     .filter((field) => draft.spec[field]?.length)
     .map((field) => ({
       draft,

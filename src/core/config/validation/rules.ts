@@ -21,6 +21,7 @@ import { hostViolations } from "./host-rules.ts";
 import { findAddressCollisions } from "./listeners.ts";
 import { isDefined, mayServe } from "./may-serve.ts";
 import { postgresViolations } from "./postgres-rules.ts";
+import { primaryOnlyViolations } from "./primary-only-rules.ts";
 import { routeViolations } from "./route-rules.ts";
 import { standbyViolations } from "./standby-rules.ts";
 import { survivalViolations } from "./survival-rules.ts";
@@ -38,6 +39,7 @@ export function findViolations(drafts: Drafts, baseDir: string): readonly Violat
     ...archiveViolations(drafts),
     ...walCopyViolations(drafts),
     ...followPrimaryViolations(drafts),
+    ...primaryOnlyViolations(drafts),
     ...externalStoreViolations(drafts),
     ...standbyViolations(drafts),
     ...postgresViolations(drafts),

@@ -4,8 +4,8 @@ import type { Draft, DraftWarning } from "../draft.ts";
 
 /** Without a hook, one server may well serve a whole region. With one, each member's host has its own. */
 export function tcpRouteWarnings(draft: Draft<"DataStore">): readonly DraftWarning[] {
-  const { tcpRoutes, onRoleChange, members = [] } = draft.spec;
-  if (!onRoleChange?.length) return [];
+  const { tcpRoutes, onRoleChange, followingState, members = [] } = draft.spec;
+  if (!onRoleChange?.length && !followingState?.length) return [];
   return (tcpRoutes ?? []).flatMap((route, index) => {
     const unlisted = members.flatMap((member) =>
       member?.name && member.promotable !== false && !route?.memberTargets?.[member.name]

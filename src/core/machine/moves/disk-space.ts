@@ -16,7 +16,7 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "../context.ts";
-import { isPreparing } from "../fencing.ts";
+import { isBeforePause } from "../fencing.ts";
 
 /** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
 export function logLowDiskSpace(
@@ -54,7 +54,7 @@ export function detectFullDisk(
   const { diskFullSince, change } = holderState;
   const since = local.inspection.full ? (diskFullSince ?? context.at) : null;
   if (since !== diskFullSince) patchHolderState(draft, { diskFullSince: since });
-  if (since === null || (change && !isPreparing(change))) return null;
+  if (since === null || (change && !isBeforePause(change))) return null;
   const dueAt = since + context.state.timing.hungMs;
   if (dueAt <= context.at) return fullDiskFinding(holder);
   scheduleWakeUp(draft, dueAt);

@@ -10,7 +10,7 @@ import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import type { LeaseRecord } from "../../model/record.ts";
 import { votersOn } from "../../model/voters.ts";
 import { type DataStoreDraft, patchHolderState, type TransitionContext } from "../context.ts";
-import { isPreparing } from "../fencing.ts";
+import { isBeforePause } from "../fencing.ts";
 import { caughtUpBytes } from "../followers.ts";
 import { hasWalBacklog, lacksStandbys, recentReports, rpoStandbysOf } from "../reachability.ts";
 import type { HolderState } from "../state.ts";
@@ -26,7 +26,7 @@ export function detectUnusable(
   if (!holderState || inspection?.state !== "primary") return null;
   const { change, unusable: before } = holderState;
   // A planned change closes the gate itself.
-  const facts = change && !isPreparing(change) ? null : suspiciousFacts(context, draft, lease, inspection);
+  const facts = change && !isBeforePause(change) ? null : suspiciousFacts(context, draft, lease, inspection);
   const symptom = facts && findSymptom(facts);
   if (!facts || !symptom) {
     if (before) patchHolderState(draft, { unusable: undefined });

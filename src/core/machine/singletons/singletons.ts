@@ -10,7 +10,7 @@ import type { Epoch } from "../../model/id.ts";
 import type { InstantMs } from "../../model/time.ts";
 import type { Member } from "../../model/topology.ts";
 import { isGivingUpLease } from "../context.ts";
-import { isPreparing } from "../fencing.ts";
+import { isBeforePause } from "../fencing.ts";
 import type { DataStoreState } from "../state.ts";
 
 type Facts = Pick<
@@ -31,9 +31,11 @@ export function singletonAction(facts: Facts, now: InstantMs): SingletonAction {
   if (lease === null) return { kind: "keep" };
   if (!holderState || isGivingUpLease(holderState) || lease.record.phase !== "committed")
     return { kind: "stop" };
-  // The `prepare` step of a planned change stops the singletons itself, after its checkpoints.
-  if (holderState.change) return { kind: isPreparing(holderState.change) ? "keep" : "stop" };
+  // The first steps of a planned change stop the singletons themselves.
+  if (holderState.change) return { kind: isBeforePause(holderState.change) ? "keep" : "stop" };
   if (inspection?.state !== "primary" || holderState.frozen === "lease") return { kind: "keep" };
+  // STATE-3
+  if (lease.record.stateHold) return { kind: "keep" };
   // EARLY-3: the fencer of the previous primary may not have killed its singletons yet.
   if (facts.previousLease && now <= facts.previousLease.until) return { kind: "keep" };
   return { kind: "run", epoch: holderState.epoch };

@@ -107,7 +107,7 @@ export interface Forecast {
   /** `region/eu-west`, `power/grid-north`, `crash/orders-db`, `switchover/orders-db`, `control-store` */
   readonly key: string;
   readonly grade: Grade;
-  /** "eu-west lost now: writes back after 2.3 s, nothing lost, the others at 71 % of what they have carried, proven 12 days ago" */
+  /** "eu-west lost now: writes back after 2.3 s, no database write lost, the others at 71 % of what they have carried, proven 12 days ago" */
   readonly text: string;
   /** The write pause: 0 if writes continue, null if it is unknown or lasts until an operator acts. */
   readonly pauseMs: SpanMs | null;

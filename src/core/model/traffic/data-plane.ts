@@ -126,3 +126,9 @@ export interface EdgePurge {
   /** Empty on success. */
   readonly because: string;
 }
+
+/** The services to which an edge has sent unsafe requests that have not finished, and the routing table that it uses. */
+export interface WritesInFlight {
+  readonly generation: Generation;
+  readonly services: readonly string[];
+}

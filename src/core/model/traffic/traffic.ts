@@ -48,10 +48,10 @@ export type RequestMatcher =
 
 export interface BalanceRules {
   /**
-   * `local-first`: the edge's own region, then the others in the order of the plan. `shared`: all active ones, by weight. The other two
+   * `local-first`: the edge's own region, then the others in the order of the plan. `shared`: all active ones, by weight. The others
    * are `local-first` with a `Preference` in the route.
    */
-  readonly regions: "local-first" | "shared" | "follow-primary" | "writes-follow-primary";
+  readonly regions: "local-first" | "shared" | "follow-primary" | "writes-follow-primary" | "primary-only";
   /** Whether edges track each user's last write in a cookie (`core/traffic/distance/own-writes.ts`). */
   readonly readYourWrites?: boolean | undefined;
   /** `latency` draws two upstreams by weight, and picks the faster. */

@@ -1,4 +1,5 @@
 /** The codes of conditions. */
+import { copyPrefix } from "../../model/database/following-state.ts";
 
 /** Each has an entry in the guide. */
 export const pagingCodes: readonly string[] = [
@@ -17,6 +18,7 @@ export const pagingCodes: readonly string[] = [
   "damaged",
   "gate",
   "unusable",
+  "state-copy",
   "archive",
   "service-down",
   "overloaded",
@@ -35,7 +37,7 @@ export const pagingCodes: readonly string[] = [
 ];
 
 export const conditionCodes: readonly string[] = [
-  ...pagingCodes.filter((code) => code !== "active-active"),
+  ...pagingCodes.filter((code) => code !== "active-active" && code !== "state-copy"),
   "awaits-restart",
   "before-restore",
   "certificate-ended",
@@ -92,8 +94,9 @@ export const conditionCodes: readonly string[] = [
   "writes-lost",
 ];
 
-/** The codes of active-active replication name a region or a table after a space. They share one entry. */
+/** The codes of active-active replication name a region or a table after a space. They share one entry, as do those of following state. */
 export function entryOf(code: string): string {
+  if (code.startsWith(copyPrefix)) return "state-copy";
   return code.includes(" ") ? "active-active" : code;
 }
 

@@ -4,9 +4,11 @@
  * A preference only orders the targets that the routing table lists anyway. Sovereignty, drains, health and concurrency limits
  * therefore apply as they do without it.
  */
+
 import type { RegionName } from "../../model/id.ts";
 import type { Preference, RoutingTable, Target } from "../../model/routing.ts";
 import type { Service, Topology } from "../../model/topology.ts";
+import { isPrimaryOnly } from "../../model/traffic/primary-only.ts";
 import type { SharedCapacity } from "../share.ts";
 import type { RoundTripOf } from "./round-trips.ts";
 
@@ -38,6 +40,9 @@ export type Placement =
     };
 
 export function placeService(service: Service, targets: readonly Target[], facts: PlacementFacts): Placement {
+  // The table lists no other targets, so this preference only tells edges when a try was left behind.
+  const only = isPrimaryOnly(service) ? targets[0]?.region : undefined;
+  if (only) return { kind: "follow", primary: only, reason: "configured", prefer: { regions: [only] } };
   const primary = primaryRegionOf(service, facts);
   if (primary === null) return { kind: "anywhere" };
   const local = (reason: LocalReason): Placement => ({ kind: "local", primary, reason });

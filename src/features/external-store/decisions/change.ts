@@ -8,10 +8,11 @@
  *     undoes it. Clients do not wait for that, because what made the fence fail may make this command fail or hang too.
  */
 import { externalMemberName } from "../../../core/model/database/external.ts";
+import type { Observation } from "../../../core/model/database/observation.ts";
 import type { HostName, RegionName } from "../../../core/model/id.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../core/review/incident.ts";
-import type { Change, Observation, Outcome, Phase, Repair, WriterRecord } from "./record.ts";
+import type { Change, Outcome, Phase, Repair, WriterRecord } from "./record.ts";
 import { firstRunner } from "./runners.ts";
 import { type Evidence, failoverOf, primariesOf, successorsOf } from "./verdict.ts";
 

@@ -1,5 +1,7 @@
 /** The records of an external data store: one says which region writes, and each host has one for what it observes. */
+
 import type { ExternalWriter } from "../../../core/model/database/external.ts";
+import type { Observation } from "../../../core/model/database/observation.ts";
 import type { Epoch, HostName, RegionName, StoreName } from "../../../core/model/id.ts";
 import type { RequestRecord } from "../../../core/model/record.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
@@ -79,26 +81,6 @@ export interface HostReport {
   readonly isLagMeasured?: boolean;
   /** Why this host cannot run the commands, or an empty string. */
   readonly refusal: string;
-}
-
-/** A counter that grows with the writes, or one for each independent stream of them. */
-export type Received = number | Readonly<Record<string, number>>;
-
-/** A report has these only while its host finds no primary. */
-export interface Progress {
-  /** What the member has applied. */
-  readonly position?: string | number;
-  /** What a primary has written, or what a replica would have after its promotion. */
-  readonly received?: Received;
-}
-
-export interface Observation extends Progress {
-  /** `down`: the command failed. `unknown`: its output is invalid, which says nothing about the database. */
-  readonly role: "primary" | "replica" | "fenced" | "down" | "unknown";
-  readonly lagMs: SpanMs | null;
-  readonly hasPosition: boolean;
-  /** Why the role is `down` or `unknown`, or what a member that responds reports, such as a replication error. */
-  readonly problem: string;
 }
 
 export const initialRecord: WriterRecord = {

@@ -7,13 +7,19 @@
  * EXTERNAL-9. A failover promotes the replica that has received most. If none has all that the others have, it needs an operator.
  */
 import type { ExternalStore } from "../../../core/model/database/external.ts";
+import {
+  covers,
+  hasAllOf,
+  type Observation,
+  type Progress,
+} from "../../../core/model/database/observation.ts";
 import type { HostName, RegionName } from "../../../core/model/id.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { PolicyMode } from "../../../core/model/topology.ts";
 import { isVoteQuorum, type VotersByRegion } from "../../../core/model/voters.ts";
-import { covers, describePositions, hasAllOf, mostAdvanced } from "./positions.ts";
-import type { HostReport, Observation, Progress, WriterRecord } from "./record.ts";
+import { describePositions, mostAdvanced } from "./positions.ts";
+import type { HostReport, WriterRecord } from "./record.ts";
 
 export interface Evidence {
   readonly store: ExternalStore;

@@ -4,10 +4,11 @@
  * EXTERNAL-8. A replica that has received what the primary had written at a check has every write from before that check.
  *     The time from there to the primary's last check bounds its lag. The engine's own figure can only raise that.
  */
+
+import { covers, type Observation, type Received } from "../../../core/model/database/observation.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../../core/model/time.ts";
-import { covers } from "./positions.ts";
-import { type HostReport, type Observation, type Received, responds } from "./record.ts";
+import { type HostReport, responds } from "./record.ts";
 import type { Evidence } from "./verdict.ts";
 
 export interface Check {
