@@ -14,31 +14,37 @@ set -eu
 # python3-django, ruby-railties, ruby-activerecord, ruby-pg: the examples for read replicas
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
 # redis-server: the Valkey recipe, which also runs with Redis; gcc, libc6-dev: an extension that writes its own WAL
-# mariadb-server: the recipe for an external data store
+# mariadb-server, rsync: the recipes for an external data store and for a directory
 # patchelf: a PostgreSQL that takes incremental backups, from Debian 13; Azurite, which emulates Azure Blob Storage, comes from npm
 # pgbackrest, and on Debian 12 pg_cron, pg_partman and pgaudit: a DBA's tasks
 # seaweedfs (an S3 server), age, helm, grpcurl, Valkey, the AWS CLI and moto come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
 # --lifecycle: also the disks of Debian 12 and 13 hosts that boot systemd (1.2 GB) and Ansible, for test/full/lifecycle/
+# --applications: also Celery, Gitea, Garage and an SSH server, for test/full/examples/whole-application/
 # --minio: also MinIO, for the archive tests with HOLDFAST_TEST_S3=minio
 # --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server gcc libc6-dev pgbackrest"
 parts="$parts python3-django ruby-railties ruby-activerecord ruby-pg"
-parts="$parts mariadb-server patchelf"
+parts="$parts mariadb-server patchelf rsync"
 if grep -qs '^12\.' /etc/debian_version; then
   parts="$parts postgresql-15-cron postgresql-15-partman postgresql-15-pgaudit"
 fi
 
 minio=false
+applications=false
 kubernetes=false
 lifecycle=false
 for option in "$@"; do
   case $option in
     --peers) parts="$parts gunicorn postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover" ;;
     --drivers) parts="$parts default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql" ;;
+    --applications)
+      applications=true
+      parts="$parts gunicorn python3-celery python3-redis openssh-server"
+      ;;
     --minio) minio=true ;;
     --kubernetes)
       kubernetes=true
@@ -49,7 +55,7 @@ for option in "$@"; do
       parts="$parts mmdebstrap dpkg-dev ansible-core"
       ;;
     *)
-      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers] [--minio]" >&2
+      echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers] [--applications] [--minio]" >&2
       exit 2
       ;;
   esac
@@ -122,6 +128,7 @@ from_conda() {
 
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
 if $minio; then from_conda /opt/holdfast-parts minio-server minio-client; fi
+if $applications; then from_conda /opt/holdfast-applications gitea garage; fi
 from_conda /opt/holdfast-valkey valkey-server
 from_conda /opt/holdfast-aws awscli moto
 # Major upgrades need a second version with pg_upgrade, which the npm package lacks.

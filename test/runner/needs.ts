@@ -38,6 +38,7 @@ const deployment = [
   "full/examples/cart.",
   "full/examples/valkey.",
   "full/examples/valkey-zones.",
+  "full/examples/whole-application/",
   "full/external/",
   "full/lab/",
   "full/power/",
