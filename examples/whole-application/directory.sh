@@ -70,7 +70,7 @@ case $HOLDFAST_ACTION in
     ;;
 
   rejoin)
-    export RSYNC_RSH="${RSYNC_RSH:-ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ControlMaster=auto -o ControlPersist=10 -o 'ControlPath=$state/ssh-%C'}"
+    export RSYNC_RSH="${RSYNC_RSH:-ssh -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ControlMaster=auto -o ControlPersist=10 -o 'ControlPath=$state/%h'}"
     began_at=$(date +%s)
     rsync --timeout=30 --ignore-times "${source%/}/.holdfast-copy" "$state/primary"
     read -r primary_history primary_epoch primary_position < "$state/primary"

@@ -137,3 +137,25 @@ test("a request without a region ranks its targets as a failover does", () => {
     assert.equal(decide(facts, { toRegion: "central" }).kind, "hand-over");
   }
 });
+
+test("a target needs healthy copies of following state, unless the request accepts their loss", () => {
+  const followingState = [{ name: "uploads", maxLagMs: 30_000, syncTimeoutMs: 20_000 }];
+  const withCopies = (central: string, east?: string) => {
+    const remarks = (code?: string) =>
+      code ? [{ key: "state-copy-uploads", code, urgency: null, text: code }] : [];
+    const reports = new Map([
+      ["pg-central", following("c#1", { remarks: remarks(central) })],
+      ["pg-east", following("e#1", { remarks: remarks(east) })],
+    ]);
+    return { dataStore: { ...store, followingState }, reports };
+  };
+  assert.deepEqual(
+    ["healthy", "starting", undefined, "behind", "failing"].map(
+      (code) => decide(withCopies("healthy", code)).kind,
+    ),
+    ["hand-over", "wait", "wait", "refuse", "refuse"],
+  );
+  const anywhere = decide(withCopies("failing", "healthy"), { toRegion: null, acceptsStateLoss: true });
+  assert.equal(anywhere.kind === "hand-over" && anywhere.to, "pg-east");
+  assert.equal(decide(withCopies("healthy", "failing"), { acceptsStateLoss: true }).kind, "hand-over");
+});

@@ -61,3 +61,10 @@ test("a clause with three or more colons is rewritten, and colons in quoted or b
   assert.equal(joinClauses("a: b", "check it: c"), "a: b. Check it: c");
   assert.equal(joinClauses("a: b: c", "holdfast approve db"), "a: b: c. Run: holdfast approve db");
 });
+
+test("the headline gives the bound of following state that a failover may have lost", () => {
+  assert.match(
+    after(0, { stateLoss: { uploads: 10_000, repositories: 10_000, valkey: null } }).join(),
+    /database write was lost; up to the last 10 s of uploads and repositories and an unknown amount of valkey may have been lost$/,
+  );
+});

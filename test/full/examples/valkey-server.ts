@@ -19,7 +19,7 @@ export async function serverVersion(): Promise<string> {
   return (await run(server, ["--version"])).stdout.trim();
 }
 
-/** A server that is started again keeps its data and its rewritten settings. */
+/** A server that is started again keeps its data. */
 export function startValkey(directory: string, port: number, host = "127.0.0.1"): ChildProcess {
   if (mkdirSync(directory, { recursive: true }))
     copyFileSync(recipe("valkey.conf"), join(directory, "valkey.conf"));

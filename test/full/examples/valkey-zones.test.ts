@@ -102,7 +102,7 @@ describe("Valkey follows the primary between zones and regions", { skip }, () =>
         targets: Object.fromEntries(regionNames.map((host) => [host, `${addressOf(host)}:${port}`])),
         memberTargets: { "pg-west-b": `${addressOf(neighbourName)}:${port}` },
       };
-      const fields = `onRoleChange: [valkey-role]\n  tcpRoutes: [${JSON.stringify(route)}]`;
+      const fields = `followingState: [{ run: valkey-role }]\n  tcpRoutes: [${JSON.stringify(route)}]`;
       const layout = {
         ...plain,
         topologyText: plain.topologyText.replace(/^ {2}members:/m, `  ${fields}\n$&`),
@@ -115,12 +115,16 @@ describe("Valkey follows the primary between zones and regions", { skip }, () =>
       for (const host of hosts) {
         // The hosts share one loopback interface, so each gets a client that connects to its own Valkey.
         const bin = join(root, `bin-${host}`);
-        mkdirSync(bin);
+        mkdirSync(join(bin, "state"), { recursive: true });
+        chmodSync(join(bin, "state"), 0o777);
         writeFileSync(join(bin, "valkey-cli"), `#!/bin/sh\nexec ${client} -h ${addressOf(host)} "$@"\n`, {
           mode: 0o755,
         });
         const commands = {
-          "valkey-role": { run: ["/bin/sh", "-c", `PATH=${bin}:$PATH exec ${hook} ${port}`], as },
+          "valkey-role": {
+            run: ["/bin/sh", "-c", `PATH=${bin}:$PATH exec ${hook} ${port} ${bin}/state`],
+            as,
+          },
         };
         writeFileSync(join(bin, "commands.yaml"), JSON.stringify(commands), { mode: 0o644 });
         start(host);

@@ -1,7 +1,15 @@
 /** A singleton and the Valkey recipe in three regions of real processes. */
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
-import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -78,6 +86,8 @@ describe("a singleton and Valkey follow the primary", { skip }, () => {
       chmodSync(root, 0o755);
       writeFileSync(ticksFile, "");
       chmodSync(ticksFile, 0o666);
+      mkdirSync(join(root, "state"));
+      chmodSync(join(root, "state"), 0o777);
       const plain = await layOut({
         root,
         profile: "balanced",
@@ -99,7 +109,7 @@ describe("a singleton and Valkey follow the primary", { skip }, () => {
         ),
         targets: Object.fromEntries(all.map(([name, { port }]) => [name, `127.0.0.1:${port}`])),
       };
-      const fields = `singletons: [{ run: ticker }]\n  onRoleChange: [valkey-role]\n  tcpRoutes: [${JSON.stringify(route)}]`;
+      const fields = `singletons: [{ run: ticker }]\n  followingState: [{ run: valkey-role }]\n  tcpRoutes: [${JSON.stringify(route)}]`;
       const topologyText = plain.topologyText.replace(/^ {2}members:/m, `  ${fields}\n$&`);
       const layout = { ...plain, topologyText };
       topology = compile(layout);
@@ -116,7 +126,7 @@ describe("a singleton and Valkey follow the primary", { skip }, () => {
           run: [
             "/bin/sh",
             "-c",
-            `${localPort}; PATH=${dirname(server)}:$PATH exec ${hook} $port ${addresses.join(" ")}`,
+            `${localPort}; PATH=${dirname(server)}:$PATH exec ${hook} $port ${root}/state/$port ${addresses.join(" ")}`,
           ],
           as,
         },

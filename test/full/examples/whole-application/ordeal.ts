@@ -63,6 +63,7 @@ export async function runOrdeal(
       }
     });
 
+  await site.untilHealthy();
   await losesNothing("a release", release);
   for (const nth of ["first", "second", "third"])
     await losesNothing(`the ${nth} switchover`, site.switchOver);
