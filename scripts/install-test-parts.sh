@@ -21,7 +21,7 @@ set -eu
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
 # --lifecycle: also the disks of Debian 12 and 13 hosts that boot systemd (1.2 GB) and Ansible, for test/full/lifecycle/
-# --applications: also Celery, Gitea, Garage and an SSH server, for test/full/examples/whole-application/
+# --applications: also Django, Celery, Gitea, Garage and an SSH server, for test/full/examples/whole-application/
 # --minio: also MinIO, for the archive tests with HOLDFAST_TEST_S3=minio
 # --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
@@ -43,7 +43,7 @@ for option in "$@"; do
     --drivers) parts="$parts default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql" ;;
     --applications)
       applications=true
-      parts="$parts gunicorn python3-celery python3-redis openssh-server"
+      parts="$parts openssh-server"
       ;;
     --minio) minio=true ;;
     --kubernetes)
@@ -128,7 +128,7 @@ from_conda() {
 
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl
 if $minio; then from_conda /opt/holdfast-parts minio-server minio-client; fi
-if $applications; then from_conda /opt/holdfast-applications gitea garage; fi
+if $applications; then from_conda /opt/holdfast-applications gitea garage django psycopg gunicorn celery redis-py; fi
 from_conda /opt/holdfast-valkey valkey-server
 from_conda /opt/holdfast-aws awscli moto
 # Major upgrades need a second version with pg_upgrade, which the npm package lacks.

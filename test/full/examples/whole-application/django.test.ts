@@ -10,8 +10,9 @@ import { isLeftOut } from "../../../lab/net/place-probe.ts";
 import { fetchOk, runOrdeal } from "./ordeal.ts";
 import { otherThan, regions, sshServer, startSite, uploadsCommand, valkey } from "./site.ts";
 
-const programs = ["/usr/bin/gunicorn", "/usr/lib/python3/dist-packages/celery", "/usr/sbin/sshd"];
-const python = "until [ -e $ROOT/shop.py ]; do sleep 0.2; done; PYTHONPATH=$ROOT exec /usr/bin/python3 -m";
+const bin = "/opt/holdfast-applications/bin";
+const programs = [`${bin}/gunicorn`, `${bin}/celery`, "/usr/sbin/sshd"];
+const python = `until [ -e $ROOT/shop.py ]; do sleep 0.2; done; PYTHONPATH=$ROOT exec ${bin}/python -m`;
 
 test("Django with Celery", { timeout: 900_000 }, async (t) => {
   if (isLeftOut(t, [...missingForNetworks(), ...programs.filter((one) => !existsSync(one))])) return;
@@ -61,8 +62,8 @@ test("Django with Celery", { timeout: 900_000 }, async (t) => {
     const region = site.primary();
     for (const { pid } of findSingletons(site.lab.world.region(region).member?.dataDir ?? ""))
       process.kill(pid, "SIGTERM");
-    await site.stopServer(region, "web", "SIGTERM");
-    site.startServer(region, "web");
+    // At SIGTERM, gunicorn would reset the connections that it has not accepted yet.
+    site.reloadServer(region, "web");
   });
 
   await t.test("the returned host has set aside every upload that the failover lost", async () => {

@@ -1,5 +1,8 @@
 /** What both applications go through under load: a release, three switchovers, a reboot, a broken copy and a lost region. */
+
 import assert from "node:assert/strict";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../eventually.ts";
@@ -69,24 +72,28 @@ export async function runOrdeal(
     await losesNothing(`the ${nth} switchover`, site.switchOver);
   await losesNothing("a reboot of the primary's host", site.reboot);
 
-  await t.test("a copy that has stopped is in the status, and no switchover goes there", async () => {
-    await site.untilHealthy();
-    const [from, to] = [site.primary(), otherThan(site.primary())];
-    await site.stopServer(from, "ssh", "SIGKILL");
-    // The status does not know yet, so the switchover finds out by itself, before it holds a request.
-    await underLoad("a refused switchover", async () => {
-      const { code, out } = await site.holdfast("switchover", "--to", to);
-      assert.notEqual(code, 0);
-      assert.match(out, /the copy of uploads beside pg-\w+ is failing/);
-    });
-    assert.deepEqual(errors, []);
-    await eventually("the warning", 60_000, async () =>
-      /^WARNING.*the copy of uploads/s.test((await site.holdfast("status")).out),
-    );
-    assert.equal((await site.holdfast("switchover", "--to", to)).code, 5);
-    assert.equal(site.primary(), from);
-    site.startServer(from, "ssh");
-  });
+  await t.test(
+    "a copy that rsync cannot complete is in the status, and no switchover goes there",
+    async () => {
+      await site.untilHealthy();
+      const [from, to] = [site.primary(), otherThan(site.primary())];
+      const unreadable = join(site.root, from, "files", "left-by-root");
+      writeFileSync(unreadable, "", { mode: 0o600 });
+      // The status does not know yet, so the switchover finds out by itself, before it holds a request.
+      await underLoad("a refused switchover", async () => {
+        const { code, out } = await site.holdfast("switchover", "--to", to);
+        assert.notEqual(code, 0);
+        assert.match(out, /the copy of uploads beside pg-\w+ is failing/);
+      });
+      assert.deepEqual(errors, []);
+      await eventually("the warning", 60_000, async () =>
+        /^WARNING.*the copy of uploads/s.test((await site.holdfast("status")).out),
+      );
+      assert.equal((await site.holdfast("switchover", "--to", to)).code, 5);
+      assert.equal(site.primary(), from);
+      rmSync(unreadable);
+    },
+  );
 
   await t.test("after a lost region, what is missing lies within the bound of the status", async () => {
     await site.untilHealthy();

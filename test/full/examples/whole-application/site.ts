@@ -206,6 +206,7 @@ export async function startSite(t: TestContext, options: SiteOptions) {
     copiesIn,
     untilHealthy,
     startServer,
+    reloadServer: (region: string, name: string) => running.get(`${region} ${name}`)?.kill("SIGHUP"),
     stopServer,
     edge: (region: string) => `http://${world.region(region).host}:${world.region(region).ports.edge}`,
     async switchOver() {
