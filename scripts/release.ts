@@ -18,7 +18,7 @@ After a fix, the checks, the fast tier and the artifacts run again, and if lease
 also the simulator and chaos-synchronous.
 Commit ${resultsDirectory}/${version}/stages.json to continue in another clone.
 Needs root. Without a STAGE, it first installs what the stages need:
-  sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers
+  sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers --applications
 
 ${stages.map(({ name, summary }) => `  ${name.padEnd(19)}${summary}`).join("\n")}`;
 

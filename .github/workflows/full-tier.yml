@@ -22,7 +22,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: sh scripts/install-test-parts.sh --kubernetes --lifecycle
+      - run: sh scripts/install-test-parts.sh --kubernetes --lifecycle --applications
       - run: npm ci --no-audit --no-fund
       - run: npm run test:full
       - if: failure()
