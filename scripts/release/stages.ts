@@ -141,7 +141,15 @@ export function releaseStages(directory: string): readonly Stage[] {
 }
 
 export function installParts(): void {
-  run(root, "sh", "scripts/install-test-parts.sh", "--kubernetes", "--lifecycle", "--drivers", "--applications");
+  run(
+    root,
+    "sh",
+    "scripts/install-test-parts.sh",
+    "--kubernetes",
+    "--lifecycle",
+    "--drivers",
+    "--applications",
+  );
 }
 
 function buildArtifacts(directory: string): void {

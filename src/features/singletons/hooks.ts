@@ -94,6 +94,8 @@ export function createHook(options: HookOptions): Hook {
       const [key, startedAt] = [taskKey(task), clock.now()];
       if (task === null || (key === last.key && startedAt < last.dueAt && !isRepeatWanted)) return;
       isRepeatWanted = false;
+      // The task may change back while this run undoes its last result.
+      if (key !== last.key) last = { ...last, key: "" };
       const outcome = await run(task);
       if (signal.aborted || outcome === null) return;
       const { role, epoch, action, repeatMs = Number.POSITIVE_INFINITY } = task;

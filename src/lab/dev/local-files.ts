@@ -103,7 +103,7 @@ export function fileFindings(
     return {
       kind: isReferenced && lostRegion !== null ? "hurt" : "note",
       route: null,
-      text: `the service wrote ${what}${isReferenced ? ", which rows of the database refer to" : ""}. On real hosts each region has only its own, so ${loss}. Keep what users need in the database, a bucket or a replicated directory. If these files are replicated or disposable, add --ignore-files ${files.length === 1 || place === "./" ? "PATH" : place}`,
+      text: `the service wrote ${what}${isReferenced ? ", which rows of the database refer to" : ""}. On real hosts each region has only its own, so ${loss}. Keep what users need in the database, a bucket or a directory that follows the primary (docs/guide/whole-application.md). If these files are replicated or disposable, add --ignore-files ${files.length === 1 || place === "./" ? "PATH" : place}`,
     };
   });
 }

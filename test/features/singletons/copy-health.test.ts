@@ -28,7 +28,11 @@ function report(
       now,
     });
   }
-  return copyDiagnostics(spec, history, { isPrimary, hasPrimary, now: now + laterMs });
+  return copyDiagnostics(spec, history, {
+    isPrimary,
+    primaryLostAt: hasPrimary ? null : now,
+    now: now + laterMs,
+  });
 }
 const summary = (...args: Parameters<typeof report>) =>
   report(...args).map(({ code, urgency, lagMs }) => [code, urgency, lagMs])[0];
@@ -90,4 +94,8 @@ test("data that was set aside is a warning of its own, and the copy stays health
       ["state-set-aside-uploads", "look"],
     ],
   );
+});
+
+test("the bound does not grow while a failover waits for an approval", () => {
+  assert.equal(report([replica(7)], { hasPrimary: false, laterMs: 600_000 })[0]?.lagMs, 10_000);
 });

@@ -78,16 +78,21 @@ export function withObservation(
   };
 }
 
+interface CopyFacts {
+  readonly isPrimary: boolean;
+  /** Since when no member may write, or null while one may. */
+  readonly primaryLostAt: InstantMs | null;
+  readonly now: InstantMs;
+}
+
 export function copyDiagnostics(
   { name, maxLagMs, replicatesItself }: FollowingState,
   { completeAt, peak, hasBeenWell, trouble, setAside }: CopyHistory,
-  {
-    isPrimary,
-    hasPrimary,
-    now,
-  }: { readonly isPrimary: boolean; readonly hasPrimary: boolean; readonly now: InstantMs },
+  { isPrimary, primaryLostAt, now }: CopyFacts,
 ): readonly MemberDiagnostic[] {
-  const lagMs = completeAt === null || isPrimary || replicatesItself ? null : now - completeAt;
+  // While a failover waits for an approval, the copy misses no further write.
+  const lagMs =
+    completeAt === null || isPrimary || replicatesItself ? null : (primaryLostAt ?? now) - completeAt;
   const boundMs = lagMs === null ? null : roundUp(Math.max(lagMs, Math.min(peak.lagMs, maxLagMs)), maxLagMs);
   const lag = boundMs === null ? "" : `up to ${describeSpan(boundMs)} behind`;
   const isTroubled = trouble.text !== "" || !hasBeenWell;
@@ -103,8 +108,8 @@ export function copyDiagnostics(
     return ["healthy", `is ${lag || (isPrimary && !replicatesItself ? "the primary" : "healthy")}`];
   };
   const [code, text] = judge();
-  // Without a primary, every copy falls behind, and another alert says why.
-  const isAlert = hasPrimary && (code === "failing" || code === "behind");
+  // Without a primary, every copy fails, and another alert says why.
+  const isAlert = primaryLostAt === null && (code === "failing" || code === "behind");
   return [
     {
       key: copyKey(name),

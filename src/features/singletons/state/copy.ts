@@ -2,7 +2,7 @@
 import type { FollowingState } from "../../../core/model/database/following-state.ts";
 import type { Observation } from "../../../core/model/database/observation.ts";
 import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
-import type { SpanMs } from "../../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { parseStatus, unobserved } from "../../../runtime/status-output.ts";
 import { retry } from "../../../runtime/waiting.ts";
@@ -27,13 +27,14 @@ const runPollMs: SpanMs = 10;
 
 const roleAfter = { promote: "primary", fence: "fenced", rejoin: "replica" } as const;
 
-/** `onRun` is called whenever the hook may have finished a task. */
-export function startCopy(
-  runtime: Runtime,
-  spec: FollowingState,
-  options: HookOptions,
-  onRun: () => void,
-): Copy {
+interface CopyOptions extends HookOptions {
+  /** Since when no member may write, or null while one may. */
+  readonly primaryLostAt: () => InstantMs | null;
+  /** Called when the hook has finished a run. */
+  readonly onRun: () => void;
+}
+
+export function startCopy(runtime: Runtime, spec: FollowingState, options: CopyOptions): Copy {
   const { name, commands, clock } = options;
   const hook = createHook(options);
   /** While the primary changes there is no task, and the copy still has its last role. */
@@ -58,7 +59,9 @@ export function startCopy(
       output = "",
     } = await commands.run(name, variables, clock.timeout(statusTimeoutMs, signal));
     const seen = kind === "done" ? parseStatus(output) : unobserved("down", because);
-    const problem = run?.problem || problemOf(seen, expectedRole());
+    const isFirstRun = run === null && task?.action && !seen.problem;
+    const found = problemOf(seen, expectedRole());
+    const problem = run?.problem || (found && isFirstRun ? `its ${task?.action} has not finished` : found);
     follow();
     if (signal.aborted || key !== taskKey(task)) return { ...seen, problem };
     history = withObservation(history, seen, { problem, startedAt, now: clock.now() });
@@ -75,7 +78,7 @@ export function startCopy(
         const before = hook.lastRun();
         await hook.reconcile();
         if (hook.lastRun() === before) return;
-        onRun();
+        options.onRun();
         if (before === null) status.wake();
       });
 
@@ -96,10 +99,9 @@ export function startCopy(
     },
     remarks() {
       follow();
-      const hasPrimary = Boolean(options.role()?.primary);
       return copyDiagnostics(spec, history, {
         isPrimary: task?.role === "primary",
-        hasPrimary,
+        primaryLostAt: options.primaryLostAt(),
         now: clock.now(),
       });
     },

@@ -9,7 +9,7 @@ import {
 } from "../../../core/model/database/following-state.ts";
 import { messageOf } from "../../../core/model/error-code.ts";
 import { hostOfMember } from "../../../core/model/hosts.ts";
-import type { SpanMs } from "../../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import { isPrimaryOnly } from "../../../core/model/traffic/primary-only.ts";
 import type { OutcomeSources } from "../../../ports/outcomes.ts";
@@ -48,7 +48,8 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
   const { store, facts, state } = options;
   const { clock } = runtime;
   let move: Move | null = null;
-  let promotingSince: number | null = null;
+  let promotingSince: InstantMs | null = null;
+  let primaryLostAt: InstantMs | null = null;
 
   const taskOf = ({ name, rejoinEveryMs, replicatesItself }: FollowingState): HookTask | null => {
     const known = facts();
@@ -62,9 +63,13 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
     return lease?.stateHold === "promotion" ? null : { ...task, action: "rejoin", repeatMs: rejoinEveryMs };
   };
   const copies = (store.followingState ?? []).map((spec) =>
-    startCopy(runtime, spec, { ...options.hook, name: spec.name, role: () => taskOf(spec) }, () =>
-      loop.wake(),
-    ),
+    startCopy(runtime, spec, {
+      ...options.hook,
+      name: spec.name,
+      role: () => taskOf(spec),
+      primaryLostAt: () => primaryLostAt,
+      onRun: () => loop.wake(),
+    }),
   );
   const moved = copies.filter(({ spec }) => !spec.replicatesItself);
 
@@ -138,7 +143,11 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
 
   const loop = runtime.every(`the following state of ${store.name}`, everyMs, () => {
     const known = facts();
-    if (!known || moved.length === 0) return;
+    if (!known) return;
+    const { lease, voted } = known;
+    const hasPrimary = lease?.record.phase === "committed" && voted !== lease.revision;
+    primaryLostAt = hasPrimary ? null : (primaryLostAt ?? clock.now());
+    if (moved.length === 0) return;
     followChange(known.holderState?.change);
     promotingSince = !move && hookRole(known)?.role === "primary" ? (promotingSince ?? clock.now()) : null;
     const report = currentReport(known);
