@@ -1,8 +1,12 @@
 /** The part of the lease's holder in moving following state. `features/singletons/state/` runs the commands, and reports to it. */
+import { sealRevisionOfLease } from "../../lease/lease.ts";
 import { movedState, type StateLoss, stateLossOn } from "../../model/database/following-state.ts";
+import type { Revision } from "../../model/id.ts";
 import type { LeaseRecord } from "../../model/record.ts";
+import { isVoteQuorum, votersOn } from "../../model/voters.ts";
 import { type DataStoreDraft, isGivingUpLease, type TransitionContext } from "../context.ts";
 import { writeLease } from "../lease-write.ts";
+import type { AgentState, DataStoreState } from "../state.ts";
 
 /** STATE-3. Copies the hold that the host has reported into the lease, where the publisher of the routing table reads it. */
 export function advanceStateHold(
@@ -44,4 +48,19 @@ export function stateFieldsOf(
     stateHold: "promotion",
     stateFailovers: { ...record.stateFailovers, ...Object.fromEntries(failedOver) },
   };
+}
+
+/**
+ * Identifies the last renewal of a primary that can no longer write, or returns null if one may. This agent's own vote is not enough:
+ * it may be the one that is cut off.
+ */
+export function endedRenewalOf(
+  { agents, topology }: AgentState,
+  { lease, dataStore }: DataStoreState,
+): Revision | null {
+  if (lease === null) return null;
+  const { record, revision } = lease;
+  const hasVoted = (host: string) => agents[host]?.record.expired[dataStore.name] === revision;
+  const isEnded = record.phase !== "committed" || isVoteQuorum(votersOn(record, topology), hasVoted);
+  return isEnded ? sealRevisionOfLease(record, revision) : null;
 }

@@ -1,5 +1,7 @@
 /** Runs the following state of one member: its copies, their part in a planned change, and the hold of their clients (STATE-1 to STATE-3). */
+
 import type { AgentEventBody, StateReport } from "../../../core/machine/event.ts";
+import { endedRenewalOf } from "../../../core/machine/singletons/following-state.ts";
 import { hookRole } from "../../../core/machine/singletons/singletons.ts";
 import type { AgentState, DataStoreState, PlannedChange } from "../../../core/machine/state.ts";
 import {
@@ -9,6 +11,7 @@ import {
 } from "../../../core/model/database/following-state.ts";
 import { messageOf } from "../../../core/model/error-code.ts";
 import { hostOfMember } from "../../../core/model/hosts.ts";
+import type { Revision } from "../../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import { isPrimaryOnly } from "../../../core/model/traffic/primary-only.ts";
@@ -49,7 +52,7 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
   const { clock } = runtime;
   let move: Move | null = null;
   let promotingSince: InstantMs | null = null;
-  let primaryLostAt: InstantMs | null = null;
+  let lost: { readonly renewal: Revision; readonly at: InstantMs } | null = null;
 
   const taskOf = ({ name, rejoinEveryMs, replicatesItself }: FollowingState): HookTask | null => {
     const known = facts();
@@ -67,7 +70,7 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
       ...options.hook,
       name: spec.name,
       role: () => taskOf(spec),
-      primaryLostAt: () => primaryLostAt,
+      primaryLostAt: () => lost?.at ?? null,
       onRun: () => loop.wake(),
     }),
   );
@@ -144,9 +147,8 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
   const loop = runtime.every(`the following state of ${store.name}`, everyMs, () => {
     const known = facts();
     if (!known) return;
-    const { lease, voted } = known;
-    const hasPrimary = lease?.record.phase === "committed" && voted !== lease.revision;
-    primaryLostAt = hasPrimary ? null : (primaryLostAt ?? clock.now());
+    const renewal = endedRenewalOf(state(), known);
+    if (renewal !== lost?.renewal) lost = renewal === null ? null : { renewal, at: clock.now() };
     if (moved.length === 0) return;
     followChange(known.holderState?.change);
     promotingSince = !move && hookRole(known)?.role === "primary" ? (promotingSince ?? clock.now()) : null;
