@@ -25,7 +25,7 @@ import type { DataStore, Service, Topology } from "../model/topology.ts";
 import { callGraphOf, type GraphRoute } from "../model/traffic/call-graph.ts";
 import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../model/traffic/drain.ts";
 import { besidePrimary, isPrimaryOnly } from "../model/traffic/primary-only.ts";
-import { responseTimeoutOf } from "../model/traffic/rules.ts";
+import { isAdaptive, responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";
 import { hasReducedTraffic, tryVersions } from "./canary.ts";
@@ -98,7 +98,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
     if (!isPrimaryOnly(service)) return service;
     const store = service.dataStores[0] ?? "";
     const primary = latestFact(store, facts, previous).writer ?? undefined;
-    return withStatePause(
+    return withPrimaryOnlyHolds(
       besidePrimary(topology, service, primary),
       topology,
       facts.stores[store]?.stateHold,
@@ -185,15 +185,25 @@ export function compileTable(request: CompileArguments): RoutingTable {
   });
 }
 
-/** A planned change that moves following state holds requests for longer than the database's own pause. */
-function withStatePause(service: Service, { dataStores }: Topology, hold: StateHold | undefined): Service {
-  if (hold === undefined || hold === "promotion") return service;
+/** No other region can cover a restart, and a service that moves with the primary must start there. Gitea takes 5 to 25 s. */
+const primaryOnlyHoldMs = 30_000;
+
+/** Lengthens the holds of a `primary-only` service: by default, and again while a planned change moves following state. */
+function withPrimaryOnlyHolds(
+  service: Service,
+  { dataStores }: Topology,
+  hold: StateHold | undefined,
+): Service {
+  const rules = isAdaptive(service.rules, "holdMax")
+    ? { ...service.rules, holdMaxMs: primaryOnlyHoldMs }
+    : service.rules;
   const store = dataStores.find(({ name }) => name === service.dataStores[0]);
-  return { ...service, rules: withLongerHold(service, stateSyncTimeoutMs(store ?? {})) };
+  const pauseMs = hold === undefined || hold === "promotion" ? 0 : stateSyncTimeoutMs(store ?? {});
+  return { ...service, rules: withLongerHold(rules, pauseMs) };
 }
 
 /** During a planned pause, a request waits at the edge, or in the service for its SQL session. */
-function withLongerHold({ rules }: Service, holdMs: number): Service["rules"] {
+function withLongerHold(rules: Service["rules"], holdMs: number): Service["rules"] {
   if (holdMs === 0 || rules.holdMaxMs === 0) return rules;
   return {
     ...rules,
@@ -394,7 +404,7 @@ function serviceRoute(
     ...(drained.length > 0 && { drained }),
     allow: service.allow,
     rules: withLongerHold(
-      service,
+      service.rules,
       Math.max(0, ...neededStores.map((name) => facts.stores[name]?.holdMs ?? 0)),
     ),
     ...(isPrimaryOnly(service) && { isPrimaryOnly: true }),

@@ -99,16 +99,20 @@ test("requests are held before TCP routes, and calls of unfinished requests pass
     ];
   };
   assert.deepEqual([undefined, "requests", "routes", "promotion"].map(passing), [
-    [true, true, true, 10_000],
-    [false, true, true, 30_000],
+    [true, true, true, 30_000],
+    [false, true, true, 50_000],
+    [false, false, false, 50_000],
     [false, false, false, 30_000],
-    [false, false, false, 10_000],
   ]);
 });
 
 test("a takeover records a loss unless a clean handover to this member has synchronized the state", () => {
   const remarks = [{ key: "state-copy-uploads", lagMs: 10_000 }];
-  const draft = { dataStore: topology.dataStores[0], member: "pg-east", local: { inspection: { remarks } } };
+  const draft = {
+    dataStore: topology.dataStores[0],
+    member: "pg-east",
+    local: { inspection: { remarks } },
+  } as never;
   const claim = (final: boolean, handover: object | null, last = "pg-west") => ({
     epoch: 7,
     primary: { member: last },
@@ -125,10 +129,10 @@ test("a takeover records a loss unless a clean handover to this member has synch
       claim(false, synced),
       claim(true, { ...synced, to: "pg-north" }),
       claim(true, null),
-    ].map((one) => stateLossOf(draft, one)),
+    ].map((one) => stateLossOf(draft, one as never)),
     [null, null, all, all, all],
   );
-  assert.deepEqual(stateFieldsOf(draft, claim(true, { ...synced, syncedState: ["uploads"] })), {
+  assert.deepEqual(stateFieldsOf(draft, claim(true, { ...synced, syncedState: ["uploads"] }) as never), {
     stateHold: "promotion",
     stateFailovers: { uploads: 3, valkey: 7 },
   });

@@ -46,9 +46,9 @@ test("the bound of a copy that is renewed every 6 s does not change between roun
   assert.deepEqual([...bounds], ["healthy,,10000"]);
 });
 
-test("the bound is never below the age of the last complete copy", () => {
+test("the bound is never below the age of the last complete copy", async () => {
   const lag = fc.option(fc.integer({ min: 0, max: 5000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(lag, { minLength: 1, maxLength: 30 }),
       fc.integer({ min: 0, max: 100_000 }),

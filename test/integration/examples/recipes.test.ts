@@ -136,11 +136,11 @@ test("Valkey", { skip }, async (t) => {
   };
   const start = async (host: "a" | "b") => {
     servers.set(host, startValkey(join(root, host), ports[host]));
-    await eventually("Valkey", 20_000, async () => (await send(host, "DBSIZE"))?.match(/^\d/));
+    await eventually("Valkey", 20_000, async () => /^\d/.test((await send(host, "DBSIZE")) ?? ""));
   };
-  await using _ = { [Symbol.asyncDispose]: () => Promise.all([stop("a"), stop("b")]) };
+  await using _ = { [Symbol.asyncDispose]: async () => void (await Promise.all([stop("a"), stop("b")])) };
   const { lease, run, must, status } = recipe("valkey/valkey-role.sh", (host) => [
-    String(ports[host]),
+    String(host === "a" ? a : b),
     join(root, `${host}-state`),
     `a=127.0.0.1:${a}`,
     `b=127.0.0.1:${b}`,

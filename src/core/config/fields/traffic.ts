@@ -98,7 +98,7 @@ export const trafficFields = {
       regions: byDefault(
         choice("local-first", "shared", "follow-primary", "writes-follow-primary", "primary-only"),
         "local-first",
-        "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight. `follow-primary`: the region of the primary first. `writes-follow-primary`: the same for unsafe methods only. `primary-only`: only the region of the primary; requests wait if the service fails there.",
+        "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight. `follow-primary`: the region of the primary first. `writes-follow-primary`: the same for unsafe methods only. `primary-only`: only the region of the primary; if the service fails there, requests wait, by default for 30 s.",
       ),
       readYourWrites: optional(
         { kind: "boolean" } as const,

@@ -37,7 +37,7 @@ export async function runOrdeal(
         const [id, since] = [`${kind}-${count++}`, performance.now()];
         await write(id, edge).then(
           () => acknowledged.get(kind)?.set(id, performance.now()),
-          (error: Error) => errors.push(`${id}: ${error.message}`),
+          (error: Error) => errors.push(`${id}: ${error.message.slice(-200)}`),
         );
         longestMs = Math.max(longestMs, performance.now() - since);
       }
@@ -108,7 +108,11 @@ export async function runOrdeal(
         60_000,
         () => site.primary() !== lost && site.lease()?.phase === "committed",
       );
-      await sleep(10_000);
+      // The requests that were in the lost region must time out first.
+      const hasResumed = (times: Map<string, number>) => [...times.values()].some((at) => lostAt + 1000 < at);
+      await eventually("writes in the other region", 90_000, () =>
+        [...acknowledged.values()].every(hasResumed),
+      );
     });
     const { stateLoss = {}, mayHaveLostWrites } = (await site.status()).dataStores[0]?.lastMove ?? {};
     assert.equal(mayHaveLostWrites, false);
@@ -125,10 +129,6 @@ export async function runOrdeal(
       assert.deepEqual(
         agesMs.filter((ms) => ms < -1000 || boundMs < ms),
         [],
-      );
-      assert.ok(
-        [...times.values()].some((at) => lostAt + 1000 < at),
-        `${kind} resumed`,
       );
     }
     await bringBack();

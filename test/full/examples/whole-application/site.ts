@@ -82,7 +82,9 @@ export async function startSite(t: TestContext, options: SiteOptions) {
       const [store, service] = ["DataStore", "Service"].map((kind) =>
         documents.find((one) => one.kind === kind),
       );
-      const addresses = store.spec.members.map(({ region, address }) => [region, address.split(":")[0]]);
+      const addresses: [string, string][] = store.spec.members.map(
+        ({ region, address }: { region: string; address: string }) => [region, address.split(":")[0]],
+      );
       Object.assign(store.spec, options.dataStore(Object.fromEntries(addresses)));
       const { objectives, dataStores } = service.spec;
       const endpoints = addresses.map(([region, host]) => ({
