@@ -4,6 +4,7 @@
  */
 
 import type { AgentState } from "../../core/machine/state.ts";
+import { isPrimaryOnly, isRunAsSingleton } from "../../core/model/primary-only.ts";
 import {
   type DataStoreView,
   lacksPrimary,
@@ -12,7 +13,6 @@ import {
   type StatusView,
 } from "../../core/model/status.ts";
 import { callGraphOf } from "../../core/model/traffic/call-graph.ts";
-import { isPrimaryOnly, isRunAsSingleton } from "../../core/model/traffic/primary-only.ts";
 import { hasPublicPart } from "../../core/model/traffic/routes.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 import { placementViews } from "./placement-view.ts";

@@ -10,6 +10,7 @@
 import type { ExternalStore, ExternalWriter } from "../model/database/external.ts";
 import { type StateHold, stateSyncTimeoutMs } from "../model/database/following-state.ts";
 import type { Generation, HostName, RegionName, ServiceName, StoreName } from "../model/id.ts";
+import { besidePrimary, isPrimaryOnly } from "../model/primary-only.ts";
 import {
   intactSinceOf,
   type RegionState,
@@ -24,7 +25,6 @@ import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
 import { callGraphOf, type GraphRoute } from "../model/traffic/call-graph.ts";
 import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../model/traffic/drain.ts";
-import { besidePrimary, isPrimaryOnly } from "../model/traffic/primary-only.ts";
 import { isAdaptive, responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
 import { type Digest, digestOf } from "./accept.ts";

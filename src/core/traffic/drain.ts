@@ -7,10 +7,10 @@
  */
 
 import type { RegionName } from "../model/id.ts";
+import { isPrimaryOnly } from "../model/primary-only.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { Service, Topology } from "../model/topology.ts";
 import { type Drain, undrainedShare } from "../model/traffic/drain.ts";
-import { isPrimaryOnly } from "../model/traffic/primary-only.ts";
 import { mayServe } from "./choose.ts";
 
 export interface DrainFacts {

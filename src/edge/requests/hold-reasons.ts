@@ -89,7 +89,7 @@ function optionalReadHold({ context, backend, request }: ExchangeScope): Hold | 
 }
 
 /**
- * HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. So does the restart of
+ * A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time (HOLD-3). So does the restart of
  * a `primary-only` service, which no other region can cover.
  */
 export function restartHold({ context, backend }: ExchangeScope, downSince: InstantMs): Hold {

@@ -39,7 +39,7 @@ function recipe(script: string, argumentsOf: (host: string) => readonly string[]
   return { lease, run, must, status: (host: string) => parseStatus(must(host, "status")) };
 }
 
-test("a directory", async (t) => {
+test("a directory follows the primary", async (t) => {
   const root = join(temporaryDirectory(t), "with space");
   const path = (...parts: string[]) => join(root, ...parts);
   const { lease, run, must, status } = recipe("whole-application/directory.sh", (host) => [
@@ -124,7 +124,7 @@ test("a directory", async (t) => {
   });
 });
 
-test("Valkey", { skip }, async (t) => {
+test("Valkey follows the primary", { skip }, async (t) => {
   const root = temporaryDirectory(t);
   const [a = 0, b = 0] = await findFreePorts(2);
   const ports = { a, b };

@@ -14,7 +14,7 @@ const bin = "/opt/holdfast-applications/bin";
 const programs = [`${bin}/gunicorn`, `${bin}/celery`, "/usr/sbin/sshd"];
 const python = `until [ -e $ROOT/shop.py ]; do sleep 0.2; done; PYTHONPATH=$ROOT exec ${bin}/python -m`;
 
-test("Django with Celery", { timeout: 900_000 }, async (t) => {
+test("Django and Celery move with their primary", { timeout: 900_000 }, async (t) => {
   if (isLeftOut(t, [...missingForNetworks(), ...programs.filter((one) => !existsSync(one))])) return;
   const site = await startSite(t, {
     commands: {

@@ -23,7 +23,7 @@ const key = {
   sessionToken: "",
 };
 
-test("a bucket in Garage", { timeout: 600_000 }, async (t) => {
+test("a bucket in Garage survives a site", { timeout: 600_000 }, async (t) => {
   if (isLeftOut(t, [...missingForNetworks(), ...(existsSync(program) ? [] : [program])])) return;
   const site = await startSite(t, {
     commands: { bucket: "exec sh $ROOT/garage.sh garage.toml" },

@@ -47,7 +47,7 @@ if [ ! -e $ROOT/token ]; then
 fi
 exec $gitea web`;
 
-test("Gitea", { timeout: 900_000 }, async (t) => {
+test("Gitea moves with its primary", { timeout: 900_000 }, async (t) => {
   if (isLeftOut(t, [...missingForNetworks(), ...[gitea, "/usr/sbin/sshd"].filter((one) => !existsSync(one))]))
     return;
   const site = await startSite(t, {

@@ -1,6 +1,6 @@
 /** The placement `primary-only`: a service that gets requests only beside the primary of its data store, such as one with files on disk. */
-import type { MemberName } from "../id.ts";
-import type { Endpoint, Service, Topology } from "../topology.ts";
+import type { MemberName } from "./id.ts";
+import type { Endpoint, Service, Topology } from "./topology.ts";
 
 export function isPrimaryOnly({ traffic }: Pick<Service, "traffic">): boolean {
   return traffic?.balance?.regions === "primary-only";
