@@ -4,7 +4,6 @@
  */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { isPrimaryOnly, isRunAsSingleton } from "../../core/model/primary-only.ts";
 import {
   type DataStoreView,
   lacksPrimary,
@@ -15,6 +14,7 @@ import {
 import { callGraphOf } from "../../core/model/traffic/call-graph.ts";
 import { hasPublicPart } from "../../core/model/traffic/routes.ts";
 import { majorityOf } from "../../core/model/voters.ts";
+import { isPrimaryOnly, isRunAsSingleton } from "../../core/traffic/primary-only.ts";
 import { placementViews } from "./placement-view.ts";
 
 const lowestTier = 9;

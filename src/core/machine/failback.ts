@@ -17,7 +17,6 @@ import { majoritySees } from "../decide/usability.ts";
 import { hasUnhealthyCopy } from "../model/database/following-state.ts";
 import { hostOf } from "../model/hosts.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
-import { isPrimaryOnly } from "../model/primary-only.ts";
 import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { failbackWaitText } from "../model/status.ts";
@@ -26,6 +25,7 @@ import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { requestedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
+import { isPrimaryOnly } from "../traffic/primary-only.ts";
 import {
   type DataStoreDraft,
   isAlive,

@@ -10,7 +10,6 @@
 import type { ExternalStore, ExternalWriter } from "../model/database/external.ts";
 import { type StateHold, stateSyncTimeoutMs } from "../model/database/following-state.ts";
 import type { Generation, HostName, RegionName, ServiceName, StoreName } from "../model/id.ts";
-import { besidePrimary, isPrimaryOnly } from "../model/primary-only.ts";
 import {
   intactSinceOf,
   type RegionState,
@@ -38,6 +37,7 @@ import { sitesOf } from "./distance/sites.ts";
 import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
+import { besidePrimary, isPrimaryOnly } from "./primary-only.ts";
 import { capacityOf, type SharedCapacity, sharedCapacitiesOf } from "./share.ts";
 import { isLargeTopology } from "./size.ts";
 

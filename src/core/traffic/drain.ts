@@ -7,11 +7,11 @@
  */
 
 import type { RegionName } from "../model/id.ts";
-import { isPrimaryOnly } from "../model/primary-only.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { Service, Topology } from "../model/topology.ts";
 import { type Drain, undrainedShare } from "../model/traffic/drain.ts";
 import { mayServe } from "./choose.ts";
+import { isPrimaryOnly } from "./primary-only.ts";
 
 export interface DrainFacts {
   readonly drains: readonly Drain[];

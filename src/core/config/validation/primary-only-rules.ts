@@ -1,5 +1,5 @@
 /** Checks that a `primary-only` service has one primary to follow, and an endpoint wherever that can be. */
-import { hostOfUrl } from "../../model/primary-only.ts";
+import { hostOfUrl } from "../../model/traffic/instances.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";
 

@@ -66,3 +66,8 @@ export function serverNameOf({ url, discover }: InstanceSource): string {
 export function isReachedByUrl({ instances, relays, protocol }: InstanceGroup): boolean {
   return relays === undefined && protocol === undefined && instances?.[0]?.discover !== "srv";
 }
+
+/** The host as an `Address` has it, without the brackets of IPv6. */
+export function hostOfUrl(url: string): string {
+  return url.replace(/^https?:\/\/|:\d+$/g, "").replace(/^\[|\]$/g, "");
+}

@@ -6,9 +6,9 @@
  */
 
 import type { RegionName } from "../../model/id.ts";
-import { isPrimaryOnly } from "../../model/primary-only.ts";
 import type { Preference, RoutingTable, Target } from "../../model/routing.ts";
 import type { Service, Topology } from "../../model/topology.ts";
+import { isPrimaryOnly } from "../primary-only.ts";
 import type { SharedCapacity } from "../share.ts";
 import type { RoundTripOf } from "./round-trips.ts";
 

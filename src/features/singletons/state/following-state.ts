@@ -12,9 +12,9 @@ import {
 import { messageOf } from "../../../core/model/error-code.ts";
 import { hostOfMember } from "../../../core/model/hosts.ts";
 import type { Revision } from "../../../core/model/id.ts";
-import { isPrimaryOnly } from "../../../core/model/primary-only.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
+import { isPrimaryOnly } from "../../../core/traffic/primary-only.ts";
 import type { OutcomeSources } from "../../../ports/outcomes.ts";
 import type { Peers } from "../../../ports/peers.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";

@@ -1,6 +1,8 @@
 /** The placement `primary-only`: a service that gets requests only beside the primary of its data store, such as one with files on disk. */
-import type { MemberName } from "./id.ts";
-import type { Endpoint, Service, Topology } from "./topology.ts";
+
+import type { MemberName } from "../model/id.ts";
+import type { Endpoint, Service, Topology } from "../model/topology.ts";
+import { hostOfUrl } from "../model/traffic/instances.ts";
 
 export function isPrimaryOnly({ traffic }: Pick<Service, "traffic">): boolean {
   return traffic?.balance?.regions === "primary-only";
@@ -33,9 +35,4 @@ export function besidePrimary(
     endpoints: service.endpoints.flatMap(narrow),
     ...(service.versions && { versions: service.versions.flatMap(narrow) }),
   };
-}
-
-/** The host as an `Address` has it, without the brackets of IPv6. */
-export function hostOfUrl(url: string): string {
-  return url.replace(/^https?:\/\/|:\d+$/g, "").replace(/^\[|\]$/g, "");
 }
