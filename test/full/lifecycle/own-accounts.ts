@@ -75,6 +75,7 @@ async function define(site: Site): Promise<void> {
   await site.onDatabaseHosts("touch /srv/shop/ready");
   await checkHealthy(site);
 
+  await awaitSuccessor(0);
   const primary = await site.primary();
   assert.equal(
     await primary.read("cat /srv/shop/started"),
@@ -83,7 +84,10 @@ async function define(site: Site): Promise<void> {
   assert.match(await primary.read("journalctl -t worker"), /working/);
   for (const host of site.databaseHosts) {
     const role = host === primary ? "primary" : "standby";
-    assert.ok(lines("hooks").includes(`${host.name} shop ${role} ${latestEpoch()}`), lines("hooks").join());
+    // A hook that had no unit is retried after a pause.
+    await within(90, () => {
+      assert.ok(lines("hooks").includes(`${host.name} shop ${role} ${latestEpoch()}`), lines("hooks").join());
+    });
     assert.equal(await host.read("cat /srv/shop/reachable"), "");
   }
 }
