@@ -6,17 +6,19 @@
  * - It runs only because its lease had a short deadline. The claim loses no write, and from the promotion on, too many of its standbys
  *   are sealed for a commit.
  * - No agent starts a singleton, because its fencer kills the old ones only together with it.
+ *
+ * Locks and singletons are compared between all hosts, except across a split that the scenario declares (`areSplit`).
  */
 
 import { singletonAction } from "../core/machine/singletons/singletons.ts";
 import type { AgentState } from "../core/machine/state.ts";
 import { type LeaseRecord, shortDeadlineOf } from "../core/model/record.ts";
 import { fencedAt, forwardingModeAt } from "../core/sql/gate.ts";
-import type { Ablation } from "./ablation.ts";
 import type { Agent } from "./agent.ts";
 import { type Kernel, millis } from "./kernel.ts";
 import type { Postgres } from "./postgres.ts";
 import type { RegionParts } from "./region-parts.ts";
+import type { WorldOptions } from "./world.ts";
 
 /** Time for a fencer that resumes to check the clock and kill its member, which takes 25 ms. */
 export const resumeGrace = millis(100);
@@ -24,7 +26,7 @@ export const resumeGrace = millis(100);
 interface FencedWorld {
   readonly kernel: Kernel;
   readonly storeName: string;
-  readonly options: { readonly ablation: Ablation };
+  readonly options: Pick<WorldOptions, "ablation" | "areSplit">;
   readonly members: ReadonlyMap<string, Postgres>;
   readonly siteList: readonly RegionParts[];
 }
@@ -91,9 +93,13 @@ export class FencingOracle {
     const { siteList, options, kernel } = this.#world;
     if (options.ablation.gate) return;
     const primaries = siteList.filter(({ postgres, gate }) => postgres?.isPrimary && gate?.process.running);
-    for (const { gate: old, postgres } of primaries.length < 2 ? [] : primaries) {
+    for (const { gate: old, postgres, region } of primaries.length < 2 ? [] : primaries) {
       const next = primaries.find(
-        ({ gate }) => old?.keepsLocks && gate?.admits() && old.state.epoch < gate.state.epoch,
+        ({ gate, region: other }) =>
+          old?.keepsLocks &&
+          gate?.admits() &&
+          old.state.epoch < gate.state.epoch &&
+          !options.areSplit?.(region, other),
       );
       if (next?.gate?.grantsLocks)
         this.#violate(
@@ -109,8 +115,11 @@ export class FencingOracle {
     if (!current?.holderState) return;
     this.checkLocks();
     const { epoch } = current.holderState;
-    const [old] = this.#survivors(epoch);
-    const site = old && this.#world.siteList.find(({ region }) => region === agent.region);
+    const { options, siteList } = this.#world;
+    const old = this.#survivors(epoch).find((one) =>
+      siteList.some(({ postgres, region }) => postgres === one && !options.areSplit?.(region, agent.region)),
+    );
+    const site = old && siteList.find(({ region }) => region === agent.region);
     if (!site || (!agent.runsThisRelease && !site.fencer?.confirmsSingleton(epoch))) return;
     if (singletonAction(current, site.host.monotonicMs()).kind === "run")
       this.#violate(`${agent.region} starts its singletons while those of ${old.name} still run`);

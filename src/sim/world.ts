@@ -49,6 +49,8 @@ export interface WorldOptions {
   /** From `from` on, the members are large, in the order of the topology. If omitted, their data takes no time. */
   readonly size?: { readonly from: Micros; readonly members: readonly MemberSize[] };
   readonly coverage?: Coverage;
+  /** Whether two hosts serve different control stores, because an operator wrongly confirmed that one of them stays off. */
+  readonly areSplit?: (host: string, other: string) => boolean;
   /** If omitted, agents run the lease machine only. */
   readonly createAgent?: (options: AgentOptions) => Agent;
 }

@@ -19,8 +19,9 @@ for (const [name, shape] of Object.entries(shapes))
   for (const kind of ["together", "later-epochs", "partitioned", "store-only"] as const)
     for (const [at, role] of ["primary", "standby"].entries())
       test(`${name}, ${kind}: a recovery on the ${role}'s host may be killed at every step`, async () => {
-        const steps = await recoveryRun({ shape, at, kind }, 0, 0);
-        for (let step = 1; step <= steps; step++) await recoveryRun({ shape, at, kind }, step, step);
+        const disaster = { shape, at, kind, isFalselyConfirmed: kind === "partitioned" };
+        const steps = await recoveryRun(disaster, 0, 0);
+        for (let step = 1; step <= steps; step++) await recoveryRun(disaster, step, step);
       });
 
 test("RECOVERY-5: commits that only a surviving witness has are kept, even if its agent is slow", async () => {

@@ -24,6 +24,8 @@ const withoutRule: Release = {
   ownVersionInfo,
 };
 
+const secondHolder = /starts its singletons while|grants locks while/;
+
 const permutations = (items: readonly string[]): string[][] =>
   items.length === 0
     ? [[]]
@@ -34,17 +36,30 @@ for (const [name, shape, at, lost] of [
   ["three sites in mode approve", { ...threeSites, mode: "approve" }, 1, [0, 1]],
 ] as const) {
   const hostsFirst = ["host", "link"].flatMap((what) => lost.map((index) => `${what} ${index}`));
-  const run = (order: readonly string[], seed: number, release?: Release) =>
-    recoveryRun({ shape, at, kind: "partitioned", returns: { order, pauseS: 8 } }, seed, 0, release);
+  const run = (order: readonly string[], seed: number, release?: Release, isFalselyConfirmed = false) =>
+    recoveryRun(
+      { shape, at, kind: "partitioned", returns: { order, pauseS: 8 }, isFalselyConfirmed },
+      seed,
+      0,
+      release,
+    );
 
   test(`${name}: after a recovery, the old majority acknowledges nothing in any order of hosts and links`, async () => {
     for (const [seed, order] of (isThorough ? permutations(hostsFirst) : [hostsFirst]).entries())
       await run(order, seed);
   });
 
-  test(`${name}: agents that never start cold are caught`, () =>
-    assert.rejects(run(hostsFirst, 0, withoutRule), /COLD-1/));
+  test(`${name}: agents that never start cold are caught by their singletons or locks, and by their writes`, async () => {
+    await assert.rejects(run(hostsFirst, 0, withoutRule), secondHolder);
+    await assert.rejects(run(hostsFirst, 0, withoutRule, true), /COLD-1/);
+  });
 }
+
+test("three sites in mode auto without a bucket: a false confirmation gives each side a singleton until the link returns", async () => {
+  const disaster = { shape: threeSites, at: 1, kind: "partitioned" } as const;
+  await assert.rejects(recoveryRun(disaster, 0, 0), secondHolder);
+  await recoveryRun({ ...disaster, isFalselyConfirmed: true }, 0, 0);
+});
 
 /** `outages`: for each host, when it loses power and for how long, in seconds. */
 function play(shape: Shape, outages: readonly (readonly [number, number])[]) {

@@ -17,7 +17,6 @@ import { nothingAblated } from "../../../src/sim/ablation.ts";
 import { Agent, type AgentOptions, type Release, restartAfter } from "../../../src/sim/agent.ts";
 import { fault, forever } from "../../../src/sim/fault.ts";
 import { FaultInjector } from "../../../src/sim/fault-injector.ts";
-import { FencingOracle } from "../../../src/sim/fencing-oracle.ts";
 import { millis, seconds } from "../../../src/sim/kernel.ts";
 import { type Shape, storeName } from "../../../src/sim/shapes.ts";
 import { SharedStore } from "../../../src/sim/shared-store.ts";
@@ -42,21 +41,21 @@ export interface Disaster {
    * the seconds between two steps. The old side must then acknowledge nothing (COLD-1).
    */
   readonly returns?: { readonly order: readonly string[]; readonly pauseS: number };
+  /**
+   * For `partitioned`: the operator confirmed that the lost hosts stay off, but they boot in a layout whose majority starts by itself.
+   * Each side then has a primary, with its singletons and locks, until the old side hears of the recovery. The oracle still allows
+   * only one of each per side, and only one in all from `stopsWithin` after the link's return.
+   */
+  readonly isFalselyConfirmed?: boolean;
 }
 
 const pollEvery = seconds(2);
-
-/** Two primaries have two singletons, and two holders of a lock. The oracle's other checks continue. */
-function pauseSingleHolderChecks(): Disposable {
-  const { prototype } = FencingOracle;
-  const { onTransition, checkLocks } = prototype;
-  Object.assign(prototype, { onTransition: () => undefined, checkLocks: () => undefined });
-  return { [Symbol.dispose]: () => void Object.assign(prototype, { onTransition, checkLocks }) };
-}
+/** A host that can reach the survivor learns of the recovery at its next poll, and stops PostgreSQL when its agent restarts. */
+const stopsWithin = pollEvery + restartAfter + millis(200);
 
 /** Kills the command at its step number `killAt`, or never for 0, and runs it again. Returns the number of steps. */
 export async function recoveryRun(
-  { shape, at, kind, returns }: Disaster,
+  { shape, at, kind, returns, isFalselyConfirmed }: Disaster,
   seed: number,
   killAt: number,
   mutant?: Release,
@@ -91,6 +90,7 @@ export async function recoveryRun(
       world: new Proxy<AgentOptions["world"]>(options.world, { get }),
     });
   };
+  let splitUntil = 0;
   const world: World = new World({
     seed,
     shape,
@@ -101,6 +101,7 @@ export async function recoveryRun(
     drift: 0.002,
     ablation: nothingAblated,
     createAgent,
+    areSplit: (host, other) => world.kernel.now < splitUntil && isLost(host) !== isLost(other),
   });
   const { kernel, network, siteList, oracle } = world;
   const chance = kernel.chance(`kill at ${killAt}`);
@@ -108,6 +109,7 @@ export async function recoveryRun(
   const survivor = siteList[at] as Site;
   const others = siteList.filter((site) => site !== survivor);
   const lost = kind === "store-only" ? [] : kind === "store-and-primary" ? others.slice(0, 1) : others;
+  const isLost = (host: string): boolean => lost.some(({ region }) => region === host);
   const isLossless = lost.length < others.length;
   const poll = (site: Site) => {
     if (site.agent.process.running && learn(site.region)) {
@@ -264,14 +266,13 @@ export async function recoveryRun(
 
   if (kind === "store-and-primary") links("mend");
   if (kind === "partitioned") links("cut");
+  if (isFalselyConfirmed) splitUntil = Number.POSITIVE_INFINITY;
   const boot = (site: Site) => {
     site.host.boot(1000);
     world.startSite(site, chance.between(50, 2000));
     network.changed();
   };
   if (returns) {
-    // A mutant would start a second singleton or grant a lock first, and so never reach the check of its writes.
-    using _paused = mutant && pauseSingleHolderChecks();
     for (const step of returns.order) {
       const site = lost[Number(step.at(-1))] as Site;
       if (step.startsWith("host")) boot(site);
@@ -285,13 +286,12 @@ export async function recoveryRun(
   }
   lost.forEach(boot);
   if (kind === "partitioned") {
-    // Both stores have a primary, and so a singleton, until the old side has stopped (etcd-recovery.md).
-    using _paused = pauseSingleHolderChecks();
     until("the old majority must be able to serve", () => isWriting(lost[0] as Site));
     links("mend");
-    oldStopsBy = kernel.now + pollEvery + restartAfter + millis(200);
-    run(seconds(20));
-  } else run(seconds(20));
+    oldStopsBy = kernel.now + stopsWithin;
+    splitUntil = Math.min(splitUntil, oldStopsBy);
+  }
+  run(seconds(20));
   for (const { region, agent } of lost) {
     const { recovery, state } = memberships.get(region) ?? {};
     check(state === "excluded", `${region} must have stopped`);
