@@ -4,10 +4,10 @@
  */
 
 import { existsSync } from "node:fs";
-import { createServer } from "node:net";
 import { join, resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { isPortUnused, reservePort } from "../../host/network/free-ports.ts";
 import { packageDirectory } from "../../host/program-file.ts";
 import { writeReport } from "../../lab/demo.ts";
 import { checkContract } from "../../lab/dev/contract.ts";
@@ -134,7 +134,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
   const withDisks = options.fault === "disk-hang";
   const noDisks = withDisks ? whyNoHungDisk() : null;
   if (noDisks !== null) return reportError(noDisks, exit.refused);
-  const port = await freePort(options.port);
+  const port = await choosePort(options.port);
   if (port === null)
     return reportError(
       `port ${options.port ?? portsFrom} is in use: stop the process that listens there, or choose another one with --port`,
@@ -267,18 +267,15 @@ function inLines(text: string): readonly string[] {
 }
 
 /** Returns null if the requested port is in use. */
-async function freePort(wanted: number | undefined): Promise<number | null> {
-  const ports = wanted === undefined ? Array.from({ length: 20 }, (_, at) => portsFrom + at) : [wanted];
-  for (const port of ports) if (await isFree(port)) return port;
+async function choosePort(wanted: number | undefined): Promise<number | null> {
+  if (wanted !== undefined) {
+    // The caller may hold the reservation itself.
+    await reservePort(wanted);
+    return (await isPortUnused(wanted)) ? wanted : null;
+  }
+  for (let port = portsFrom; port < portsFrom + 20; port++)
+    if ((await reservePort(port)) && (await isPortUnused(port))) return port;
   return null;
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((done) => {
-    const server = createServer();
-    server.once("error", () => done(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => done(true)));
-  });
 }
 
 function requestFrom(text: string): RequestTemplate {

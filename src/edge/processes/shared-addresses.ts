@@ -1,6 +1,8 @@
 /** The listen addresses that workers share. The main process chooses and tests them before any worker listens. */
 import { createServer } from "node:net";
 import type { Address } from "../../core/model/topology.ts";
+import { findFreePorts } from "../../host/network/free-ports.ts";
+import { localHost } from "../../host/network/nat.ts";
 import type { EdgeConfig } from "../config.ts";
 import { listen } from "../listen.ts";
 import { isSame, overlaps, type SqlAddresses } from "../sql/proxy/sql-listeners.ts";
@@ -52,14 +54,12 @@ export async function bindableAddresses(
 
 /** Replaces port 0 by a free port, because workers that start later must listen on the same one. `chosen`: earlier choices. */
 export async function assignFreePorts(config: Config, chosen: Map<string, Address>): Promise<Config> {
-  const testServers: ReturnType<typeof createServer>[] = [];
   const assignPort = async (address: Address, listenerName: string): Promise<Address> => {
     if (address.port !== 0) return address;
     const assigned = chosen.get(listenerName);
     if (assigned) return assigned;
-    const server = createServer();
-    testServers.push(server);
-    const free = await listen(server, address, "any free port");
+    const [port = 0] = await findFreePorts(1, localHost(address.host));
+    const free = { host: address.host, port };
     chosen.set(listenerName, free);
     return free;
   };
@@ -71,6 +71,5 @@ export async function assignFreePorts(config: Config, chosen: Map<string, Addres
   const tcpReads: Record<string, (typeof config.tcpReads)[string]> = {};
   for (const [store, reads] of Object.entries(config.tcpReads))
     tcpReads[store] = { ...reads, listen: await assignPort(reads.listen, `tcpReads ${store}`) };
-  await Promise.all(testServers.map((server) => new Promise((resolve) => server.close(resolve))));
   return { ...config, http, ...(tls && { tls }), tcp, tcpReads };
 }

@@ -47,19 +47,8 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
     ...others.filter(({ name }) => name !== client.database),
   ];
   const names = regionsOf(userTopology);
-  let regions: Awaited<ReturnType<typeof layOutRegions>>;
-  let extraPorts: readonly number[];
-  let taken: readonly number[];
-  // No process listens on these ports yet, so each search can find one that is already assigned.
-  do {
-    regions = await layOutRegions({ root, names, witness: false });
-    extraPorts = await findFreePorts(2 + 2 * regions.length);
-    taken = regions.flatMap(({ ports }) => Object.values(ports));
-  } while (
-    extraPorts.includes(options.front) ||
-    [options.front, ...extraPorts].some((port) => taken.includes(port))
-  );
-  const [admin = 0, sql = 0, ...proxyPorts] = extraPorts;
+  const regions = await layOutRegions({ root, names, witness: false });
+  const [admin = 0, sql = 0, ...proxyPorts] = await findFreePorts(2 + 2 * regions.length);
   const service = ownService?.name ?? nameFrom(basename(options.folder));
   const profile = userTopology?.profile.name ?? "balanced";
   const storeFile = join(root, "control", "store.db");
