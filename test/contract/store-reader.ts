@@ -7,7 +7,6 @@ import { eventually } from "./store-place.ts";
 export class Reader implements Disposable {
   readonly model = new StoreModel();
   readonly events: WatchEvent[] = [];
-  readonly times: number[] = [];
   readonly #stop = new AbortController();
   #problem: string | null = null;
 
@@ -23,7 +22,6 @@ export class Reader implements Disposable {
         if (!this.model.follow(event))
           this.#problem = `${JSON.stringify(event).slice(0, 500)} after revision ${before}`;
         this.events.push(event);
-        this.times.push(performance.now());
       }
     } catch (error) {
       this.#problem = `a watch never rejects, and yet: ${error}`;

@@ -43,7 +43,7 @@ export function createFakeMember(): FakeMember {
     async start() {
       launch();
       // Postmaster, two children, and the sleeps of both: orphans must be found too.
-      await until(() => existsSync(place.pidFile) && 5 <= count(), 5_000, "the fake member started");
+      await until(() => existsSync(place.pidFile) && 5 <= count(), 60_000, "the fake member started");
     },
     remove() {
       // A shell whose sleep is killed first starts another, which briefly has neither a name nor a working directory.

@@ -48,7 +48,7 @@ test("counters, gauges and histograms keep their types, and match the official p
 });
 
 test("an unresponsive collector blocks nothing, and gets one export at a time", async (context) => {
-  context.mock.timers.enable({ apis: ["setInterval"] });
+  context.mock.timers.enable({ apis: ["setInterval", "setTimeout"] });
   let reads = 0;
   const exporter = new MetricsExporter({
     url: "http://127.0.0.1:1",
@@ -61,7 +61,7 @@ test("an unresponsive collector blocks nothing, and gets one export at a time", 
   });
   context.mock.timers.tick(60_000);
   assert.equal(reads, 1);
-  const before = performance.now();
-  await exporter.close(50);
-  assert.ok(performance.now() - before < 2000);
+  const closed = exporter.close(50);
+  context.mock.timers.tick(50);
+  await closed;
 });

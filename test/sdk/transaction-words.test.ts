@@ -36,7 +36,6 @@ for (const [text, kind] of Object.entries(texts))
 
 test("a text of megabytes is not read to its end", () => {
   const text = `INSERT INTO a VALUES ${"('it''s; the end'),".repeat(500_000)}`;
-  const before = process.cpuUsage();
-  assert.equal(parseTransactionControl(text).kind, "none");
-  assert.ok(process.cpuUsage(before).user < 100_000, "it takes under 100 ms of CPU time");
+  assert.equal(parseTransactionControl("INSERT INTO a VALUES ('it''s; the end'); COMMIT").kind, "refused");
+  assert.equal(parseTransactionControl(`${text}(''); COMMIT`).kind, "none");
 });

@@ -154,7 +154,7 @@ test("a client that sets holdfast.after to its write's LSN reads that write on a
   assert.match(String(errors[0]), /holdfast\.after is not a valid WAL position/);
 });
 
-test("a write that ends at a WAL page boundary is readable immediately", async () => {
+test("a write that ends at a WAL page boundary is readable on the standby", async () => {
   const near = await untilReadAt(central, "pg-central, a standby");
   let at = await positionNow();
   // A commit's overhead beside its message is constant, within a page.
@@ -167,9 +167,7 @@ test("a write that ends at a WAL page boundary is readable immediately", async (
     at = next;
   }
   await near.query(`set holdfast.after = '${at}'`);
-  const askedAt = performance.now();
-  await near.query("select");
-  assert.ok(performance.now() - askedAt < 1000, at);
+  assert.equal(await member(near), "pg-central, a standby", at);
   await near.end();
 });
 

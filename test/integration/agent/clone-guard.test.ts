@@ -19,7 +19,7 @@ for (const [address, story, stages] of [
   test(`CLONE-1: with ip_nonlocal_bind, the agent exits only without ${address} (${story})`, { skip }, () => {
     const run = spawnSync("unshare", [...ownNetwork, process.execPath, program, address, story], {
       encoding: "utf8",
-      timeout: 60_000,
+      timeout: 180_000,
     });
     assert.deepEqual([run.status, run.stdout, run.stderr], [1, stages, ""]);
   });

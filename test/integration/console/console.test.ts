@@ -30,7 +30,7 @@ after(
     await browser?.close();
     await demo?.end();
   },
-  { timeout: 60_000 },
+  { timeout: 180_000 },
 );
 
 async function addressAt(region: string): Promise<string> {

@@ -21,7 +21,7 @@ function copyOfBuild(t: TestContext): string {
 }
 
 const node = (args: readonly string[], env: NodeJS.ProcessEnv = {}) =>
-  spawnSync(process.execPath, args, { encoding: "utf8", env, timeout: 60_000 });
+  spawnSync(process.execPath, args, { encoding: "utf8", env, timeout: 180_000 });
 
 test("V8 accepts the cache of each server with the flags of its unit", () => {
   const flagsOfFencer = fencerArguments("").filter((word) => word.startsWith("--") && word !== "--config");

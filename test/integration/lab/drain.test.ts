@@ -31,7 +31,7 @@ after(
     rmSync(records, { recursive: true, force: true });
     await demo?.end();
   },
-  { timeout: 60_000 },
+  { timeout: 180_000 },
 );
 
 const command = (...args: readonly string[]) =>

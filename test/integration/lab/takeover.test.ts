@@ -35,7 +35,7 @@ after(
     await observer?.close();
     await demo?.end();
   },
-  { timeout: 60_000 },
+  { timeout: 180_000 },
 );
 
 test("status shows which region serves, and what happens if it dies now", async () => {
@@ -147,17 +147,21 @@ test("a frozen agent's PostgreSQL is killed before the lease expires, and anothe
   const frozenAt = performance.now();
   process.kill(agent, "SIGSTOP");
   try {
+    // Takes the time before each look, so that a delay of the test itself does not count.
+    let aliveAt = frozenAt;
     await eventually(
       "PostgreSQL is gone",
       topology.profile.leaseMs + 5000,
-      () => treeOf(dataDir).length === 0,
+      () => {
+        const at = performance.now();
+        if (treeOf(dataDir).length === 0) return true;
+        aliveAt = at;
+        return false;
+      },
+      5,
     );
-    const goneAfterMs = performance.now() - frozenAt;
     // The lease was last renewed before its agent froze.
-    assert.ok(
-      goneAfterMs < topology.profile.leaseMs,
-      `gone after ${goneAfterMs} of ${topology.profile.leaseMs} ms`,
-    );
+    assert.ok(aliveAt < frozenAt + topology.profile.leaseMs, `seen alive after ${aliveAt - frozenAt} ms`);
     assert.equal(lease().epoch, epoch, "no agent claimed before it was gone");
     const successor = await newEpoch(epoch);
     await acknowledged(gateOf(successor.holder), successor.epoch);

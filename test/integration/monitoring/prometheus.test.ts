@@ -35,7 +35,7 @@ interface Rules {
 }
 
 test("Prometheus loads the metrics and rules unchanged, and Alertmanager receives the firing alerts", {
-  timeout: 90_000,
+  timeout: 180_000,
 }, async (t) => {
   const folder = temporaryDirectory(t);
   const started: ChildProcess[] = [];

@@ -170,7 +170,7 @@ test("parallel files can use the same port, a hung file is killed, and leftovers
   const { stdout, stderr } = spawnSync(execPath, [join(folder, "run.mjs")], {
     encoding: "utf8",
     env: { ...process.env, NODE_TEST_CONTEXT: undefined },
-    timeout: 90_000,
+    timeout: 180_000,
   });
   const reported = JSON.parse(stdout || "{}");
   assert.deepEqual(

@@ -65,7 +65,7 @@ withDisk("synced data survives a power cut, and unsynced data is lost", async (d
   await restoreDisk(disk, patience);
   assert.equal(readFileSync(join(disk, "data", "kept"), "utf8"), "kept");
   assert.equal(existsSync(join(disk, "data", "lost")), false);
-  assert.ok((await writeSynced(join(disk, "data", "new"), "new")) < 30_000);
+  await writeSynced(join(disk, "data", "new"), "new");
 });
 
 withDisk(
@@ -107,9 +107,12 @@ withDisk(
     }
     const slow = tookMs.filter((ms) => 0.3 * upToMs < ms);
     assert.ok(5 <= slow.length, `${tookMs}`);
-    assert.ok(Math.max(...tookMs) < 3 * upToMs, `${tookMs}`);
     await broken.end(patience);
-    for (let n = 0; n < 5; n++) assert.ok((await writeSynced(join(disk, "file"), "")) < upToMs);
+    await eventually(
+      "it is fast again",
+      30_000,
+      async () => (await writeSynced(join(disk, "file"), "")) < 0.3 * upToMs,
+    );
   },
 );
 

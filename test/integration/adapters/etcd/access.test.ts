@@ -128,7 +128,7 @@ function shown(access: Access): Pick<EtcdStoreOptions, "access"> {
 }
 
 test("a certificate renewed while the store is open is used from then on, and never half-written", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async (context) => {
   if (!hasEtcd) {
     leaveOut(context);
@@ -231,7 +231,7 @@ test("files from two renewals are never combined, even if they match", async () 
 });
 
 test("a password can be changed first in etcd or in the file, and authentication can be enabled later", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async (context) => {
   if (!hasEtcd) {
     leaveOut(context);

@@ -329,7 +329,7 @@ test("a temporarily refused recipient gets the mail later, and the others only o
   assert.deepEqual(server.mails, ["encrypted to a@example.com", "encrypted to b@example.com"]);
 });
 
-test("Alertmanager accepts conditions, and drops them when they resolve", { timeout: 60_000 }, async () => {
+test("Alertmanager accepts conditions, and drops them when they resolve", { timeout: 180_000 }, async () => {
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
   const config = fileWith("alertmanager.yml", "route: {receiver: nobody}\nreceivers: [{name: nobody}]");

@@ -21,7 +21,7 @@ async function primaryIn(lab: Lab) {
 }
 
 test("a primary that uses its CPU is reported as busy and keeps its session, and an idle one as hung", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const { database, admin, watchers } = await primaryIn(lab);
@@ -54,7 +54,7 @@ test("a primary that uses its CPU is reported as busy and keeps its session, and
   }
 });
 
-test("a primary is not hung while a locked catalog blocks its inspection", { timeout: 60_000 }, async () => {
+test("a primary is not hung while a locked catalog blocks its inspection", { timeout: 180_000 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const { database, admin } = await primaryIn(lab);
   await admin.query("begin; lock pg_database");
@@ -63,7 +63,7 @@ test("a primary is not hung while a locked catalog blocks its inspection", { tim
 });
 
 test("a primary that cannot be queried still reports the writes that bypass its standbys", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const { database, admin } = await primaryIn(lab);

@@ -76,7 +76,7 @@ void test("a data directory of another topology, member or origin is refused", a
 });
 
 void test("the replication quorum's version is persisted, never decreases, and is ignored if it is from an older epoch", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [database] = await lab.cluster(0);
@@ -92,7 +92,7 @@ void test("the replication quorum's version is persisted, never decreases, and i
 });
 
 void test("when the postmaster dies, its busy sessions are killed and the agent is notified", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [database] = await lab.cluster(0);
@@ -119,7 +119,7 @@ void test("a setting that the guarantees depend on cannot be overridden", async 
 });
 
 void test("a member outlives its agent, and the next agent adopts it as it is", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const script = `
@@ -149,7 +149,7 @@ void test("a member outlives its agent, and the next agent adopts it as it is", 
 });
 
 void test("a member reports its busy backends, and what they wait for, until they are done", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async (t) => {
   t.mock.method(os, "availableParallelism", () => 2);
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -169,7 +169,7 @@ void test("a member reports its busy backends, and what they wait for, until the
 });
 
 void test("a suspended postmaster counts as hung, and a dead one as stopped, which can be cleaned up and restarted", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [first] = await lab.cluster(0);
@@ -211,7 +211,7 @@ void test("a suspended postmaster counts as hung, and a dead one as stopped, whi
 });
 
 void test("the application may create tables, but may not terminate or cancel waiting sessions", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   await lab.cluster(0);
@@ -226,7 +226,7 @@ void test("the application may create tables, but may not terminate or cancel wa
   await assert.rejects(lab.client("pg-a", "holdfast"), { code: "28000" });
 });
 
-void test("a port in use is reported as such", { timeout: 60_000 }, async () => {
+void test("a port in use is reported as such", { timeout: 180_000 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const squatter = createServer();
   try {
@@ -245,7 +245,7 @@ void test("a port in use is reported as such", { timeout: 60_000 }, async () => 
 });
 
 void test("a seed that is interrupted or finds the disk full is never started, and leaves nothing", {
-  timeout: 90_000,
+  timeout: 180_000,
 }, async (t) => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b", "pg-c"]);
   const mount = dirname(lab.member("pg-c").dataDir);
@@ -302,7 +302,7 @@ void test("a seed that is interrupted or finds the disk full is never started, a
 });
 
 void test("two members promoted from the same position to the same timeline are distinguished", {
-  timeout: 90_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a, b, c] = await lab.cluster(1);
@@ -351,7 +351,7 @@ void test("two members promoted from the same position to the same timeline are 
 });
 
 void test("a sealed standby that is given the promotion's fork point streams the new timeline immediately", {
-  timeout: 90_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a, b, c] = await lab.cluster(1);
@@ -396,7 +396,7 @@ void test("a sealed standby that is given the promotion's fork point streams the
 });
 
 void test("in a switchover, standbys make no futile connections to the stopping member", {
-  timeout: 90_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a, b, c] = await lab.cluster(1);
@@ -440,7 +440,7 @@ void test("in a switchover, standbys make no futile connections to the stopping 
 });
 
 void test("an idle connection made while a member stops does not delay the shutdown", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [database] = await lab.cluster(0);
@@ -461,7 +461,7 @@ void test("an idle connection made while a member stops does not delay the shutd
 });
 
 void test("a role file that a power cut filled with zeros is rewritten at the next start", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [database] = await lab.cluster(0);
@@ -488,7 +488,7 @@ void test("a session that never connected reports no lost connection", async () 
 });
 
 void test("a server's death is reported immediately, and it counts as stopped while it is still exiting", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [database] = await lab.cluster(0);
@@ -507,7 +507,7 @@ void test("a server's death is reported immediately, and it counts as stopped wh
 });
 
 void test("a server that misses an inspection responds to the next one on the same connection", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [database] = await lab.cluster(0);
@@ -527,7 +527,7 @@ void test("a server that misses an inspection responds to the next one on the sa
 });
 
 void test("a primary's flush check fails while a standby's WAL receiver is suspended, and succeeds for a working standby", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a] = await lab.cluster(1);
@@ -546,7 +546,7 @@ void test("a primary's flush check fails while a standby's WAL receiver is suspe
 });
 
 void test("a primary's flush check succeeds while the session of its inspections does not respond", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a] = await lab.cluster(1);
@@ -570,7 +570,7 @@ void test("a primary's flush check succeeds while the session of its inspections
 });
 
 void test("a primary's flush check succeeds when superusers have taken every connection", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a] = await lab.cluster(1);
@@ -589,7 +589,7 @@ void test("a primary's flush check succeeds when superusers have taken every con
 });
 
 void test("a planned stop skips PostgreSQL's fast shutdown if all standbys have all WAL, but not if another consumer has a replication slot", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
   const [a, b, c] = await lab.cluster(1);

@@ -229,7 +229,7 @@ test("a WAL copy without an upstream does not ask which WAL members need, becaus
 });
 
 test("standbys whose WAL the primary has removed do not count as streaming while they retry", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   const [{ binDir } = assert.fail()] = await installations();
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"], walCopy);

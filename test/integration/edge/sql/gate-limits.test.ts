@@ -75,7 +75,7 @@ test("a gate limits concurrent handshakes, and completed ones do not count", asy
   for (const socket of [...edges, ...carriers]) socket.destroy();
 });
 
-test("a gate closes at once despite incomplete or abandoned handshakes", async () => {
+test("a closing gate does not wait for the timeout of incomplete or abandoned handshakes", async () => {
   const ways: readonly ((socket: Socket) => void)[] = [
     () => undefined,
     (socket) => socket.end(),
@@ -88,16 +88,21 @@ test("a gate closes at once despite incomplete or abandoned handshakes", async (
     const gate = new MemberGate(config, new Metrics(), null, trust);
     gate.order({ epoch: 1, mode, holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY });
     const { port } = await gate.listen();
+    // This handshake begins first, at a gate that stays open, so it times out before the others would.
+    const control = new MemberGate(config, new Metrics(), null, trust);
+    const earlier = connect((await control.listen()).port, "127.0.0.1").on("error", () => undefined);
+    await new Promise((resolve) => earlier.resume().write(greeting, resolve));
+    await new Promise((resolve) => setTimeout(resolve, 100));
     const sockets = ways.map(() => connect(port, "127.0.0.1").on("error", () => undefined));
     for (const socket of sockets) socket.write(greeting);
     await new Promise((resolve) => setTimeout(resolve, 100));
     for (const [at, leave] of ways.entries()) leave(sockets[at] as Socket);
     await new Promise((resolve) => setTimeout(resolve, 100));
-    const since = performance.now();
     await gate.close();
-    // A handshake may last for 10 s.
-    assert.ok(performance.now() - since < 8000);
-    for (const socket of sockets) socket.destroy();
+    const hasTimedOut = earlier.destroyed;
+    for (const socket of [earlier, ...sockets]) socket.destroy();
+    await control.close();
+    assert.equal(hasTimedOut, false);
   }
 });
 

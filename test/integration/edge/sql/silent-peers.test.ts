@@ -14,7 +14,7 @@ test("a paused reader stays connected, and a peer that disappears during a respo
 }, () => {
   const { stdout, stderr } = spawnSync("unshare", [...ownNetwork, process.execPath, program], {
     encoding: "utf8",
-    timeout: 60_000,
+    timeout: 180_000,
   });
   assert.deepEqual(JSON.parse(stdout || "null"), { livesWhilePaused: true, endedWhenGone: true }, stderr);
 });
@@ -25,7 +25,7 @@ test("an edge and its gate close sessions whose state a firewall has dropped, an
   const firewall = fileURLToPath(new URL("../../../edge/parts/forgetful-firewall.ts", import.meta.url));
   const { stdout, stderr } = spawnSync("unshare", [...ownNetwork, process.execPath, firewall], {
     encoding: "utf8",
-    timeout: 60_000,
+    timeout: 180_000,
   });
   const expected = {
     afterLinkOutage: [false, false, false, false],

@@ -74,7 +74,7 @@ fullname = URI:http://ca.example/revoked.crl
   };
 }
 
-test("revocation lists of external CAs are read in each of their formats", { timeout: 60_000 }, () => {
+test("revocation lists of external CAs are read in each of their formats", { timeout: 180_000 }, () => {
   const west = foreignAuthority("west", "/O=Müller  & Söhne/CN=Issuing CA 1");
   const [bad, held, good] = [west.issue(), west.issue(), west.issue()];
   const empty = revocationsIn(west.list());
@@ -114,7 +114,7 @@ test("revocation lists of external CAs are read in each of their formats", { tim
 });
 
 test("a process accepts an external revocation list, and rejects a truncated one", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   const authority = await createCa("orders");
   const { certificate, key } = await issueLeaf(authority, {

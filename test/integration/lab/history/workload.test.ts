@@ -39,7 +39,7 @@ after(
     await observer?.close();
     await demo?.remove();
   },
-  { timeout: 60_000 },
+  { timeout: 180_000 },
 );
 
 test("the history of clients whose primary crashed is valid, and spans two epochs", {

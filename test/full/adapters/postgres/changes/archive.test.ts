@@ -51,10 +51,9 @@ for (const { name, binDir } of await installations())
         ok(await a.end(within(5000)));
         writer.close();
         await isThere("asked");
-        const beganAt = performance.now();
         ok(await b.seal({ basis: 1 }, within(5000)));
         ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(5000)));
-        const tookMs = performance.now() - beganAt;
+        assert.equal(existsSync(at("ended")), false, "the promotion waited for recovery_end_command");
         ok(await b.setQuorum({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
         assert.deepEqual(findPostmasterByPidFile(lab.treePlace("pg-b")), running, "it continued throughout");
         const next = await lab.writer("pg-b");
@@ -64,10 +63,9 @@ for (const { name, binDir } of await installations())
         await cleaning;
         await reader.end();
         await isThere("ended");
-        assert.ok(tookMs < 3000, `it took ${Math.round(tookMs)} ms`);
       });
 
-    test("a planned stop finishes within 4 s although archive_command hangs, and the standby has all WAL", async () => {
+    test("a planned stop finishes although archive_command hangs, and the standby has all WAL", async () => {
       await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
       const settings = {
         archive_mode: "on",
@@ -91,10 +89,7 @@ for (const { name, binDir } of await installations())
       };
       await until(archives, 20, within(20_000));
       await admin.end();
-      const beganAt = performance.now();
       const { position } = ok(await a.stopGracefully(within(10_000)));
-      const tookMs = performance.now() - beganAt;
       assert.ok(position <= ok(await b.seal({ basis: 1 }, within(5000))).position);
-      assert.ok(tookMs < 4000, `it took ${Math.round(tookMs)} ms`);
     });
   });

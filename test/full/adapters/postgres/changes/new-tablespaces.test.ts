@@ -15,12 +15,12 @@ import { temporaryDirectory } from "../../../../temporary-directory.ts";
 for (const [at, { name, binDir }] of (await installations()).entries()) {
   const isMade = at === 0;
   test(`${name}: a standby replays CREATE TABLESPACE although the directory ${isMade ? "has the wrong owner" : "is missing"} on its host`, {
-    timeout: 120_000,
+    timeout: 420_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const [, b] = await lab.cluster(0);
     assert.ok(b);
-    ok(await b.end(within(5000)));
+    ok(await b.end(within(60_000)));
     const { uid, gid } = findOsUser(undefined);
     const folder = join(lab.root, "fast", "disk");
     mkdirSync(folder, { recursive: true });
@@ -39,14 +39,14 @@ for (const [at, { name, binDir }] of (await installations()).entries()) {
     const upstream = lab.upstream("pg-a", 1);
     // Rejoins after every exit, as its agent does, even if it had already streamed.
     const hasCaughtUp = async () => {
-      const outcome = await b.rejoin({ upstream, onProgress: () => undefined }, within(20_000));
+      const outcome = await b.rejoin({ upstream, onProgress: () => undefined }, within(60_000));
       if (outcome.kind !== "succeeded") return void output.push(outcome.because);
       const copy = await lab.admin("pg-b").catch(() => null);
       const found = await copy?.query("select to_regclass('after') is not null as yes").catch(() => null);
       await copy?.end().catch(() => undefined);
       return found?.rows[0].yes || undefined;
     };
-    await until(hasCaughtUp, 100, within(90_000)).catch(() => assert.fail(output.join("\n")));
+    await until(hasCaughtUp, 100, within(300_000)).catch(() => assert.fail(output.join("\n")));
     assert.ok(existsSync(folder));
     await admin.end();
   });

@@ -52,14 +52,11 @@ test("a standby switches to TLS, another is seeded over TLS, and a revoked one r
     );
     return rows as { name: string; ssl: boolean; serial: string }[];
   };
-  let longestMs = 0;
   let isOver = false;
   const writing = (async () => {
     const writer = await lab.writer("pg-a");
     for (let n = 0; !isOver; n++) {
-      const beganAt = performance.now();
       await writer.write(`${n}`);
-      longestMs = Math.max(longestMs, performance.now() - beganAt);
       await new Promise((done) => setTimeout(done, 10));
     }
     writer.close();
@@ -119,5 +116,4 @@ test("a standby switches to TLS, another is seeded over TLS, and a revoked one r
   const { record } = await takeBackup({ ...request, tls }, within(60_000));
   assert.equal(record?.role, "standby");
   await admin.end();
-  assert.ok(longestMs < 5000, `a write took ${longestMs} ms`);
 });

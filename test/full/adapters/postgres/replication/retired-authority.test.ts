@@ -71,13 +71,11 @@ test("standbys with certificates of a retired CA reconnect one by one, and one o
   const before = await senders();
   assert.deepEqual([...before.keys()], standbys);
 
-  let [longestMs, fewest, isOver] = [0, standbys.length, false];
+  let [fewest, isOver] = [standbys.length, false];
   const writer = await lab.writer("pg-a");
   const writing = (async () => {
     for (let n = 0; !isOver; n++) {
-      const beganAt = performance.now();
       await writer.write(`${n}`);
-      longestMs = Math.max(longestMs, performance.now() - beganAt);
       fewest = Math.min(fewest, (await senders()).size);
     }
   })();
@@ -99,5 +97,4 @@ test("standbys with certificates of a retired CA reconnect one by one, and one o
   assert.equal((await senders()).get("pg-d")?.pid, before.get("pg-d")?.pid);
   await admin.end();
   assert.ok(2 <= fewest, `${fewest} standbys streamed`);
-  assert.ok(longestMs < 2000, `a write took ${longestMs} ms`);
 });

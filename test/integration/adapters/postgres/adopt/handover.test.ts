@@ -50,7 +50,7 @@ test("a standby of an external primary takes over with every acknowledged write"
 });
 
 test("obstacles to replication are found before anything changes, each with the command that removes it", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   const { old, from } = await makeOldPrimary(
     "wal_level = minimal\nmax_wal_senders = 0\nmax_replication_slots = 0\n",
@@ -75,7 +75,7 @@ test("obstacles to replication are found before anything changes, each with the 
 });
 
 test("logical replication slots are not carried over, and the report says so", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   const { old, from } = await makeOldPrimary("wal_level = logical\n");
   await using _old = old;

@@ -12,7 +12,7 @@ const pageBytes = 8192;
 for (const { name, binDir } of await installations())
   for (const way of ["unseen", "after a comparison"])
     void test(`${name}: a standby with a partial record follows the next primary ${way}`, {
-      timeout: 90_000,
+      timeout: 180_000,
     }, async () => {
       await using lab = await Lab.make(binDir);
       const [a, b, c] = await lab.cluster(1);

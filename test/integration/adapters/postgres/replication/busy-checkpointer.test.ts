@@ -24,7 +24,7 @@ function awaitBackends(admin: Client, count: number, condition: string, withinMs
 
 for (const { name, binDir } of await installations()) {
   test(`${name}: a primary that is promoted during a checkpoint commits, and can be frozen`, {
-    timeout: 90_000,
+    timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const [a, b] = await lab.cluster(1);
@@ -61,7 +61,7 @@ for (const { name, binDir } of await installations()) {
   });
 
   test(`${name}: a primary loses and regains its standby during checkpoints, and its agent restarts`, {
-    timeout: 90_000,
+    timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const [first, b] = await lab.cluster(1);
@@ -95,7 +95,7 @@ for (const { name, binDir } of await installations()) {
   });
 
   test(`${name}: the bridge releases clients that all wait already, without a keepalive of PostgreSQL`, {
-    timeout: 90_000,
+    timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const [a, b] = await lab.cluster(1);

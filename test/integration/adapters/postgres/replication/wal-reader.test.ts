@@ -30,7 +30,7 @@ void test("segment names match PostgreSQL's", () => {
 
 for (const { name, binDir } of await installations())
   void test(`${name}: every transaction after a position is listed with its xid, and no other`, {
-    timeout: 60_000,
+    timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);
     const database = await lab.open("pg-a", {

@@ -146,7 +146,7 @@ test("nothing is written to the mount point while the data disk is not mounted",
 });
 
 test("foreign files that appear after the member was opened prevent initialization and seeding", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   const [a, b] = [await lab.open("pg-a"), await lab.open("pg-b")];

@@ -7,7 +7,7 @@ import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.t
 import { ok, within } from "../../../../contract/database.ts";
 
 test("a primary admits a standby whose name has a new address, and no longer the old one", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async (t) => {
   const [installation] = await installations();
   assert.ok(installation);

@@ -310,7 +310,7 @@ test("a table is found in any database, whose encoding and settings change no va
 });
 
 test("a large table is copied completely, and a row that the primary rejects aborts the copy", {
-  timeout: 60_000,
+  timeout: 180_000,
 }, async () => {
   await askBoth("create domain weight as int");
   await ask(
