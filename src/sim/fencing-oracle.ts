@@ -14,11 +14,11 @@ import { singletonAction } from "../core/machine/singletons/singletons.ts";
 import type { AgentState } from "../core/machine/state.ts";
 import { type LeaseRecord, shortDeadlineOf } from "../core/model/record.ts";
 import { fencedAt, forwardingModeAt } from "../core/sql/gate.ts";
+import type { Ablation } from "./ablation.ts";
 import type { Agent } from "./agent.ts";
 import { type Kernel, millis } from "./kernel.ts";
 import type { Postgres } from "./postgres.ts";
 import type { RegionParts } from "./region-parts.ts";
-import type { WorldOptions } from "./world.ts";
 
 /** Time for a fencer that resumes to check the clock and kill its member, which takes 25 ms. */
 export const resumeGrace = millis(100);
@@ -26,7 +26,10 @@ export const resumeGrace = millis(100);
 interface FencedWorld {
   readonly kernel: Kernel;
   readonly storeName: string;
-  readonly options: Pick<WorldOptions, "ablation" | "areSplit">;
+  readonly options: {
+    readonly ablation: Ablation;
+    readonly areSplit?: (host: string, other: string) => boolean;
+  };
   readonly members: ReadonlyMap<string, Postgres>;
   readonly siteList: readonly RegionParts[];
 }
