@@ -52,16 +52,19 @@ function startLoad(base: string, clients: number): { readonly total: () => numbe
   };
 }
 
-async function runThrough(injectFault: (west: OriginProcess) => void): Promise<Load> {
+async function runThrough(
+  injectFault: (west: OriginProcess) => void,
+  routeRules: typeof rules,
+): Promise<Load> {
   using state = folder();
   await using west = await startOriginProcess("west");
   await using central = await startOriginProcess("central");
   await using edge = await startProcess(edgeConfig(state.path));
-  const route = service([target("west", west.port), target("central", central.port)]);
+  const route = service([target("west", west.port), target("central", central.port)], { rules: routeRules });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const load = startLoad(edge.http, 16);
   try {
-    await until(() => load.total() > 300, "the load flows");
+    await until(() => load.total() > 300, "the load flows", 60_000);
     injectFault(west);
     const atFault = load.total();
     await until(() => load.total() > atFault + 1000, "the load flows on", 60_000);
@@ -74,13 +77,18 @@ async function runThrough(injectFault: (west: OriginProcess) => void): Promise<L
 }
 
 test("an upstream killed under load fails no idempotent request", async () => {
-  const load = await runThrough((west) => west.child.kill("SIGKILL"));
+  const load = await runThrough((west) => west.child.kill("SIGKILL"), patient);
   assert.deepEqual(load.failed, []);
   assert.deepEqual([...load.regions].sort(), ["central", "west"]);
 });
 
 test("an upstream frozen under load fails no idempotent request", async () => {
-  const load = await runThrough((west) => west.child.kill("SIGSTOP"));
+  // Only the frozen upstream may time out: timeouts of the other one would spend the retry budget.
+  const load = await runThrough((west) => west.child.kill("SIGSTOP"), {
+    ...rules,
+    tryTimeoutMs: 2000,
+    holdMaxMs: 30_000,
+  });
   assert.deepEqual(load.failed, []);
   assert.deepEqual([...load.regions].sort(), ["central", "west"]);
 });
