@@ -28,6 +28,8 @@ PASSWD = $PGPASSWORD
 INSTALL_LOCK = true
 SECRET_KEY = test
 INTERNAL_TOKEN = test
+[indexer]
+ISSUE_INDEXER_TYPE = db
 [oauth2]
 ENABLED = false
 [cron.update_checker]
