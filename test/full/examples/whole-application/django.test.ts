@@ -78,7 +78,7 @@ test("Django and Celery move with their primary", { timeout: 900_000 }, async (t
       missing.filter((id) => !aside.includes(id)),
       [],
     );
-    assert.match((await site.holdfast("status")).out, /has set aside data/);
+    assert.match(await site.statusText(), /has set aside data/);
   });
 
   await t.test("the scheduler has run in every epoch", async () => {

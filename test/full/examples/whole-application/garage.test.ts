@@ -99,7 +99,7 @@ test("a bucket in Garage survives a site", { timeout: 600_000 }, async (t) => {
     const to = otherThan(site.primary());
     await site.stopServer(to, "garage", "SIGKILL");
     await eventually("the warning", 60_000, () => site.copiesIn(to)[0]?.code === "failing");
-    assert.match((await site.holdfast("status")).out, /by morning .*the copy of bucket is failing/);
+    assert.match(await site.statusText(), /by morning .*the copy of bucket is failing/);
     assert.equal((await site.holdfast("switchover", "--to", to)).code, 5);
     site.startServer(to, "garage");
     await site.untilHealthy();

@@ -87,7 +87,7 @@ export async function runOrdeal(
       });
       assert.deepEqual(errors, []);
       await eventually("the warning", 60_000, async () =>
-        /^WARNING.*the copy of uploads/s.test((await site.holdfast("status")).out),
+        /^WARNING.*the copy of uploads/s.test(await site.statusText()),
       );
       assert.equal((await site.holdfast("switchover", "--to", to)).code, 5);
       assert.equal(site.primary(), from);
@@ -116,7 +116,7 @@ export async function runOrdeal(
     });
     const { stateLoss = {}, mayHaveLostWrites } = (await site.status()).dataStores[0]?.lastMove ?? {};
     assert.equal(mayHaveLostWrites, false);
-    t.diagnostic((await site.holdfast("status")).out.split("\n\n")[0] ?? "");
+    t.diagnostic((await site.statusText()).split("\n\n")[0] ?? "");
     for (const [kind, { states }] of Object.entries(producers)) {
       const boundMs = Math.max(...states.map((name) => stateLoss[name] ?? Number.NaN));
       const times = acknowledged.get(kind) ?? new Map<string, number>();

@@ -168,7 +168,16 @@ export async function startSite(t: TestContext, options: SiteOptions) {
         (error, stdout, stderr) => resolve({ code: Number(error?.code ?? 0), out: stdout || stderr }),
       );
     });
-  const status = async () => JSON.parse((await holdfast("status", "--json")).out) as StatusView;
+  /** A busy machine can delay a response beyond the command's time limit. */
+  const statusText = async (...options: string[]) => {
+    let out = "";
+    await eventually("the status", 60_000, async () => {
+      ({ out } = await holdfast("status", ...options));
+      return !out.includes("HOLDFAST_AGENT_UNREACHABLE");
+    });
+    return out;
+  };
+  const status = async () => JSON.parse(await statusText("--json")) as StatusView;
   const copiesIn = (region: string) =>
     observer.seen.agents
       .get(region)
@@ -205,6 +214,7 @@ export async function startSite(t: TestContext, options: SiteOptions) {
     primary,
     holdfast,
     status,
+    statusText,
     copiesIn,
     untilHealthy,
     startServer,
