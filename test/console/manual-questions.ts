@@ -93,13 +93,6 @@ export const tuningQuestions: Readonly<Record<string, string>> = {
   "how do I open the web dashboard?": "guide/monitoring.html#web-console",
   "users don't see what they just saved": "guide/read-replicas.html#in-a-web-application",
   "the auditors want a report of last year's outages": "guide/authentication.html#compliance-evidence",
-};
-
-/**
- * The ranking, the headings and `topics.txt` must not be tuned on these. Their entries were drawn at random from the
- * sections of `topics.txt`. The model that wrote that file also wrote them, so a stranger's questions may do worse.
- */
-export const heldOutQuestions: Readonly<Record<string, string>> = {
   "all our websocket clients got kicked off": "guide/load-balancing.html#websockets-and-server-sent-events",
   "this database has no backups, how do I turn them on?": "guide/backups.html#backups-and-wal-archiving",
   "the volume hung for a few seconds and the primary got moved":
@@ -129,4 +122,31 @@ export const heldOutQuestions: Readonly<Record<string, string>> = {
     "guide/traffic-failover.html#when-a-link-or-a-region-fails",
   "holdfast join rejects my token": "guide/installation.html#5-join-the-other-hosts",
   "which role do I need to run a switchover?": "guide/authentication.html#role-based-access-control",
+};
+
+/** The ranking, the headings and `topics.txt` must not be tuned on these. Their author had seen only the manual's headings. */
+export const heldOutQuestions: Readonly<Record<string, string>> = {
+  "primary disk is at 95% what do I do": "guide/pages.html#disk",
+  "primary is dead but nothing got promoted": "guide/troubleshooting.html#diagnose-a-blocked-failover",
+  "someone dropped a table, get it back": "guide/point-in-time-recovery.html#restore-tables",
+  "mute the pager for an hour": "guide/alerting.html#silence-alerts",
+  "need to reboot a server for kernel patches": "guide/maintenance.html",
+  "move the primary back to the original region":
+    "guide/failover-and-switchover.html#switchover-and-failback",
+  "replica is falling behind": "guide/troubleshooting.html#replication-lag",
+  "okta is down and I can't log in": "guide/authentication.html#break-glass-access",
+  "certs expired and the agents can't talk to each other": "guide/tls.html#expired-certificates",
+  "datacenter lost power, everything came back but db won't start":
+    "guide/etcd-recovery.html#after-a-power-cut",
+  "app db password leaked, how to change it": "guide/tls.html#rotate-the-application-password",
+  "wal uploads to s3 are failing": "guide/pages.html#archive",
+  "undo the config change I just applied": "guide/configuration.html#confirm-or-roll-back",
+  "kill a stuck query": "guide/sql-connections.html#cancel-a-query",
+  "users are getting 503s": "guide/troubleshooting.html#http-errors-from-an-edge",
+  "which firewall ports need to be open": "reference/hosts.html#ports",
+  "old primary won't come back as a standby": "guide/troubleshooting.html#a-standby-does-not-rejoin",
+  "two of three etcd nodes are gone for good": "guide/etcd-recovery.html",
+  "raise max_connections": "guide/dba-tasks.html#settings",
+  "did we lose any transactions in the failover and can I get them back":
+    "guide/failover-and-switchover.html#recover-writes-lost-in-a-failover",
 };

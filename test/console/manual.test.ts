@@ -69,11 +69,11 @@ test("a search finds what an operator copies from a pager or a terminal", async 
   assert.notEqual(search("swichover").length, 0);
 });
 
-test("the entry is among the first three results for nearly all known questions, and for half of the new ones", async () => {
+test("the entry is among the first three results for nearly all known questions, and for 17 of 20 new ones", async () => {
   const search = indexSections((await (await get("/manual/search.json"))?.json()) as readonly Section[]);
   for (const [questions, missesMax] of [
     [tuningQuestions, 3],
-    [heldOutQuestions, 10],
+    [heldOutQuestions, 3],
   ] as const) {
     const missed = Object.entries(questions).filter(
       ([question, entry]) =>
