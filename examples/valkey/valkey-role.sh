@@ -43,12 +43,13 @@ offset=$(field "$info" master_repl_offset)
 # Keys with a time to live may all expire while a server is down.
 lasting_keys=$(printf '%s\n' "$info" | awk -F '[=,]' '/^db[0-9]+:/ { sum += $2 - $4 } END { print sum + 0 }')
 has_failed_over() { ! grep -qsx "$HOLDFAST_FAILOVER_EPOCH" "$state/failover-epoch"; }
+takes_writes() { [ "$upstream" = : ] && [ "$(valkey CONFIG GET min-replicas-to-write | tail -n 1)" = 0 ]; }
 
 case $HOLDFAST_ACTION in
   status)
     role=fenced lag=null problem="" aside=""
-    if [ "$upstream" = : ]; then
-      if [ "$(valkey CONFIG GET min-replicas-to-write | tail -n 1)" = 0 ]; then role=primary; fi
+    if takes_writes; then
+      role=primary
     elif [ "$upstream" = "$primary" ]; then
       role=replica
       if [ "$(field "$info" master_link_status)" != up ]; then
@@ -94,7 +95,8 @@ case $HOLDFAST_ACTION in
     is_included() {
       [ "$(field "$info" master_replid)" = "$(field "$theirs" master_replid2)" ] && [ "$offset" -lt "$(field "$theirs" second_repl_offset)" ]
     }
-    # After a failover this server may be the only one with some keys, and the primary's data will replace them.
+    # After a failover, or without a fence, this server may be the only one with some keys, and the primary's data will replace them.
+    if takes_writes; then rm -f "$state/failover-epoch"; fi
     if has_failed_over && [ "$upstream" != "$primary" ] && printf '%s\n' "$info" | grep -q '^db[0-9]*:' && ! is_included; then
       valkey CONFIG SET min-replicas-to-write 99
       valkey REPLICAOF NO ONE

@@ -8,7 +8,8 @@
 # several hosts, write a member's host, as in its address, instead of REGION.
 #
 # DIRECTORY/.holdfast-copy has the copy's history, its epoch and its position. The history changes in each failover. A copy with
-# another history than the primary's may be the only one with some files, so it moves aside what rsync would delete or overwrite.
+# another history than the primary's, or a former primary that was never fenced, may be the only one with some files. So it moves
+# aside what rsync would delete or overwrite.
 set -eu
 
 directory=${1%/}
@@ -78,9 +79,18 @@ case $HOLDFAST_ACTION in
 
     # Whole seconds would hide a second change of the same size, as of a Git reference.
     set -- --archive --no-owner --no-group --force --fsync --modify-window=-1 --timeout=30 --exclude='/.holdfast-copy*' --exclude=/lost+found
-    if [ "$history" != "$primary_history" ]; then set -- "$@" --backup --backup-dir="$state/set-aside/$(date -u +%FT%H%M%SZ)"; fi
-    # Exit code 24 means that the application deleted a file meanwhile.
-    copy() { rsync "$@" "$directory/" || [ $? -eq 24 ]; }
+    if [ "$history" != "$primary_history" ] || grep -qsx primary "$state/role"; then
+      set -- "$@" --backup --backup-dir="$state/set-aside/$(date -u +%FT%H%M%SZ)"
+    fi
+    # Exit code 24 means that the application deleted a file meanwhile, and 23 that rsync skipped one.
+    is_complete=yes
+    copy() {
+      rsync "$@" "$directory/" || case $? in
+        24) ;;
+        23) is_complete=no ;;
+        *) exit 1 ;;
+      esac
+    }
     if [ "$primary_position" = open ]; then
       # rsync takes no snapshot. In one pass it could list a repository's objects, and then read a reference to a newer commit. So
       # changed files are read first, and take effect last, after the new files to which they may refer.
@@ -88,8 +98,10 @@ case $HOLDFAST_ACTION in
       copy "$@" --ignore-existing --delete-delay "${source%/}/"
       copy "$@" --existing --read-batch="$state/changes"
       rm -f "$state/changes" "$state/changes.sh"
-    else
-      copy "$@" --delete-delay "${source%/}/"
+    fi
+    # Only a plain pass can replace a file with a directory.
+    if [ "$primary_position" != open ] || [ $is_complete = no ]; then
+      rsync "$@" --delete-delay "${source%/}/" "$directory/" || [ $? -eq 24 ]
     fi
     save "$marker" "$primary_history $primary_epoch $primary_position"
     save "$state/failover-epoch" "$HOLDFAST_FAILOVER_EPOCH"

@@ -85,6 +85,15 @@ test("a directory follows the primary", async (t) => {
     assert.deepEqual([files(path("b")), status("b").setAside], [["2nd"], undefined]);
   });
 
+  await t.test("a file that becomes a directory, and a file again, is copied", () => {
+    for (const name of ["one/inner", "one"]) {
+      rmSync(path("a", "one"), { recursive: true });
+      write("a", name);
+      must("b", "rejoin");
+      assert.deepEqual(files(path("b")), [name]);
+    }
+  });
+
   await t.test(
     "only a copy that began after the fence reaches its position, and a switchover sets nothing aside",
     () => {
@@ -111,6 +120,16 @@ test("a directory follows the primary", async (t) => {
     must("a", "promote");
     must("b", "rejoin");
     assert.deepEqual([files(path("b")), setAside("b")], [["late"], ["changed", "unsent"]]);
+  });
+
+  await t.test("a primary that was not fenced, as followingState was removed for a time, does too", () => {
+    write("a", "unwatched");
+    Object.assign(lease, { primary: "b", epoch: 4 });
+    must("b", "promote");
+    must("a", "rejoin");
+    assert.deepEqual(setAside("a"), ["unwatched"]);
+    Object.assign(lease, { primary: "a", epoch: 5 });
+    must("a", "promote");
   });
 
   await t.test("an emptied primary is not promoted again, and empties no other copy", () => {
@@ -186,6 +205,23 @@ test("Valkey follows the primary", { skip }, async (t) => {
       await follow("b");
       const [dump = ""] = globSync(join(status("b").setAside ?? assert.fail(), "*.rdb"));
       assert.deepEqual([readFileSync(dump).includes("unsent"), await send("b", "LLEN", "jobs")], [true, "1"]);
+    },
+  );
+
+  await t.test(
+    "a primary that was not fenced, as followingState was removed for a time, does too",
+    async () => {
+      await send("a", "CONFIG", "SET", "masterauth", "", "masteruser", "");
+      await send("b", "REPLICAOF", "127.0.0.1", "1");
+      await send("a", "SET", "unwatched", "1");
+      Object.assign(lease, { primary: "b", epoch: 4 });
+      must("b", "promote");
+      await follow("a");
+      const [dump = ""] = globSync(join(status("a").setAside ?? assert.fail(), "*.rdb"));
+      assert.ok(readFileSync(dump).includes("unwatched"));
+      Object.assign(lease, { primary: "a", epoch: 5 });
+      must("a", "promote");
+      await follow("b");
     },
   );
 
