@@ -12,6 +12,7 @@ import { stopsWrites } from "../decide/voluntary-move.ts";
 import { movedState } from "../model/database/following-state.ts";
 import { describeBacklog, isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOfMember } from "../model/hosts.ts";
+import { describeNames } from "../model/primitives/describe.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import { isInScope } from "../model/scope.ts";
 import type { NextPrimary } from "../model/session.ts";
@@ -228,7 +229,14 @@ export function completeRequest(
   const detail = reached
     ? primaryText
     : `${primaryText}, and not ${request.toMember ?? wanted ?? "another"}: ${because}`;
-  writeRequest(context, request, revision, reached ? "succeeded" : "failed", detail);
+  // STATE-1: if the old primary fails during a planned change, the target may still take over, but by a failover.
+  const failovers = draft.lease?.record.stateFailovers ?? {};
+  const unsynced = Object.keys(failovers).filter((name) => failovers[name] === epoch);
+  const isPlanned = request.kind === "switchover" || request.kind === "failback";
+  const hasLostState = isPlanned && unsynced.length > 0;
+  const status = reached && (!hasLostState || request.acceptsStateLoss) ? "succeeded" : "failed";
+  const loss = hasLostState ? `; the last writes of ${describeNames(unsynced)} may have been lost` : "";
+  writeRequest(context, request, revision, status, `${detail}${loss}`);
 }
 
 function beginChange(

@@ -89,6 +89,22 @@ test("a request update with an unknown outcome is retried until it is confirmed"
   assert.deepEqual(answers, ["refused", "refused", "refused", "refused"]);
 });
 
+test("a switchover whose target took over without all following state fails, unless that was accepted", () => {
+  const outcome = (failoverEpoch: number, more: Partial<RequestRecord> = {}) => {
+    const agent = leadingAgent(startAgent("west"));
+    const request = requestFor("switchover", "west", { status: "running", ...more });
+    agent.dispatch(recordKeys.request(request.id), request);
+    agent.dispatch(key, { ...committedLease, stateFailovers: { uploads: failoverEpoch } });
+    agent.begin();
+    agent.inspect(5);
+    return [agent.request().status, /uploads may have been lost/.test(agent.request().detail)];
+  };
+  const { epoch } = committedLease;
+  assert.deepEqual(outcome(epoch), ["failed", true]);
+  assert.deepEqual(outcome(epoch, { acceptsStateLoss: true }), ["succeeded", true]);
+  assert.deepEqual(outcome(epoch - 1), ["succeeded", false]);
+});
+
 test("an abandoned switchover is withdrawn, so that edges stop holding writes", () => {
   const agent = leadingAgent(startAgent("west"));
   agent.dispatch(key, { ...committedLease, handover: { to: "pg-east", request: "forgotten" } });
