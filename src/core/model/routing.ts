@@ -68,6 +68,8 @@ export interface StoreRoute {
   readonly stalled?: boolean | undefined;
   /** STATE-3 */
   readonly stateHold?: StateHold | undefined;
+  /** What a `primary-only` service writes beside a former primary is lost. */
+  readonly hasFollowingState?: boolean | undefined;
   /** Edges hold SQL sessions this much longer than usual, for a planned pause. */
   readonly holdMs?: number | undefined;
   /**

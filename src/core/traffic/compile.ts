@@ -8,7 +8,7 @@
  */
 
 import type { ExternalStore, ExternalWriter } from "../model/database/external.ts";
-import { type StateHold, stateSyncTimeoutMs } from "../model/database/following-state.ts";
+import { movedState, type StateHold, stateSyncTimeoutMs } from "../model/database/following-state.ts";
 import type { Generation, HostName, RegionName, ServiceName, StoreName } from "../model/id.ts";
 import {
   intactSinceOf,
@@ -318,6 +318,7 @@ function storeRoute(
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
     changing: latest.changing,
     ...(latest.stateHold && { stateHold: latest.stateHold }),
+    ...(0 < movedState(store).length && { hasFollowingState: true }),
     ...(fact?.isStalled && { stalled: true }),
     ...(fact?.holdMs && { holdMs: fact.holdMs }),
     ...(history ? { history } : 0 < intactSince && { intactSince }),

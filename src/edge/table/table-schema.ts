@@ -21,6 +21,7 @@ const storeRoute = z.object({
   /** True while commits block for seconds. Edges then hold unsafe HTTP requests. */
   stalled: z.boolean().optional(),
   stateHold: z.string().optional(),
+  hasFollowingState: z.boolean().optional(),
   holdMs: spanMs.optional(),
   external: z.string().optional(),
   replayAfterLocks: z.boolean().optional(),

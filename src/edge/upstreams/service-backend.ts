@@ -565,6 +565,8 @@ export class ServiceBackends {
     const pauseMs = Math.max(0, ...Object.values(table.stores).map(({ holdMs = 0 }) => holdMs));
     // Requests in flight there must be aborted now (SAFE-14). Those that are safe to retry go to the current targets.
     if (state === "fenced" || state === "forbidden") entry.upstream.destroy();
+    else if (entry.lastDetached && wouldLoseWrites(entry.lastDetached, region, table))
+      entry.upstream.destroy();
     else entry.upstream.retire(this.#drainMs + pauseMs);
     for (const [other, { isInUse }] of this.#retired) if (!isInUse) this.#retired.delete(other);
     if (!entry.upstream.isInUse) return;
@@ -610,4 +612,21 @@ function rulesForWorker(rules: UpstreamRules, workerShare: WorkerShare): Upstrea
     requests: shareOfLimit(requests, workerShare),
   };
   return { ...rules, bulkhead };
+}
+
+/**
+ * Whether the primary has left `region` during an unsafe request, which only a failover does. An upload that finished there now would be
+ * acknowledged, and then deleted by the next copy from the new primary (STATE-2).
+ */
+function wouldLoseWrites(
+  { route, activeWrites }: ServiceBackend,
+  region: string,
+  table: RoutingTable,
+): boolean {
+  return (
+    0 < activeWrites &&
+    route.isPrimaryOnly === true &&
+    table.stores[route.dataStores[0] ?? ""]?.hasFollowingState === true &&
+    route.targets.some((target) => target.region !== region)
+  );
 }

@@ -155,3 +155,7 @@ test("settings that could not keep their promise are refused", () => {
     assert.ok(compiled.kind === "invalid" && compiled.problems.some((one) => one.path.endsWith(path)), path);
   }
 });
+
+test("the routing table tells edges which data stores have following state", () => {
+  assert.equal(tableWith({}).table.stores["shop-db"]?.hasFollowingState, true);
+});

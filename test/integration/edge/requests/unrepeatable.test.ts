@@ -140,6 +140,32 @@ test("during a long write pause, a request in flight may outlast the drain timeo
   assert.equal((await write).status, 200);
 });
 
+test("after a failover of following state, the old primary's host acknowledges no upload that was in flight", async () => {
+  using state = folder();
+  const waiting: ServerResponse[] = [];
+  await using west = await startOrigin((_request, response) => waiting.push(response));
+  await using central = await startOrigin((_request, response) => response.end());
+  await using edge = await startHere(edgeConfig(state.path));
+  let generation = 0;
+  const statusAfterMove = async (method: string, hasFollowingState: boolean) => {
+    const serveFrom = async (region: string, port: number) => {
+      const stores = { "orders-db": { epoch: 1, writer: null, changing: false, hasFollowingState } };
+      const more = { isPrimaryOnly: true, dataStores: ["orders-db"], rules: patient };
+      const services = { orders: service([target(region, port)], more) };
+      assert.equal((await edge.apply(signed(table(++generation, { services, stores })))).kind, "applied");
+    };
+    await serveFrom("west", west.port);
+    const request = fetch(edge.http, { method });
+    await until(() => waiting.length > 0, "the service has the request");
+    await serveFrom("central", central.port);
+    waiting.pop()?.writeHead(201).end();
+    return (await request).status;
+  };
+  assert.equal(await statusAfterMove("GET", true), 201);
+  assert.equal(await statusAfterMove("POST", false), 201);
+  assert.equal(await statusAfterMove("POST", true), 502);
+});
+
 test("a held request keeps its long hold time when a new routing table shortens the hold time", async () => {
   using state = folder();
   let [tries, isBack] = [0, false];
