@@ -212,3 +212,28 @@ test("a drained region serves again when the last other one is lost", () => {
   assert.match(outlook({ services }).get("east")?.effects.join() ?? "", /would be down in all regions/);
   assert.match(outlook({ services, regions }).get("east")?.effects.join() ?? "", /go to other regions/);
 });
+
+test("a primary-only service follows the primary to the region that takes over, unless it is down there", () => {
+  const [declared = assert.fail()] = topology.services;
+  const balance = {
+    regions: "primary-only",
+    pick: "weight",
+    overprovisioning: 1.4,
+    panicBelow: 0.5,
+  } as const;
+  const following = { ...topology, services: [{ ...declared, traffic: { balance } }] };
+  const severity = (downIn: string) => {
+    const service = {
+      name: declared.name,
+      mode: "rw",
+      level: 0,
+      levelName: "",
+      levels: 0,
+      order: null,
+    } as const;
+    const services = [{ ...service, targets: ["west"], down: [{ region: downIn, seenBy: ["west"] }] }];
+    const view = { ...statusView, dataStores: [store], regions: alive, services };
+    return outlookOf(following, view).regions.find(({ region }) => region === "west")?.severity;
+  };
+  assert.deepEqual([severity("east"), severity("central")], ["pause", "down"]);
+});

@@ -23,6 +23,7 @@ import { shortage } from "../../core/model/traffic/capacity.ts";
 import { majorityOf, votingRegions } from "../../core/model/voters.ts";
 import type { StaticEstimates } from "../../core/review/assumptions.ts";
 import { summarizeSituation } from "../../core/review/situation.ts";
+import { isPrimaryOnly } from "../../core/traffic/primary-only.ts";
 
 type Effect = { readonly severity: (typeof severities)[number] } & {
   readonly text: string;
@@ -192,7 +193,7 @@ function ofExternalStore(
 
 function ofServices(
   topology: Topology,
-  { services, regions }: Pick<StatusView, "services" | "regions">,
+  { services, regions, dataStores }: Pick<StatusView, "services" | "regions" | "dataStores">,
   lost: readonly RegionName[],
 ): readonly Effect[] {
   const isDownIn = ({ down = [] }: ServiceView, region: RegionName) =>
@@ -209,12 +210,23 @@ function ofServices(
         agentAlive &&
         (state === "drained" || drains.some((one) => one.service === service)),
     );
+  // A `primary-only` service goes where its data store goes. If no member can take over, the data store's effect says so.
+  const mayTakeOver = (region: RegionName, store: string | undefined) => {
+    const { takeover, members = [] } = dataStores.find(({ name }) => name === store) ?? {};
+    const next = takeover?.region;
+    return next && !lost.includes(next) ? region === next : members.some((one) => one.region === region);
+  };
   const reserveOf = ({ name }: ServiceView) =>
     topology.services
       .filter((one) => one.name === name)
-      .flatMap(({ endpoints, allow }) => endpoints.filter((at) => at.weight > 0 && allow.includes(at.region)))
-      .map(({ region }) => region)
-      .filter((region) => isDrained(region, name));
+      .flatMap((one) =>
+        one.endpoints
+          .filter((at) => at.weight > 0 && one.allow.includes(at.region))
+          .map(({ region }) => region)
+          .filter((region) =>
+            isPrimaryOnly(one) ? mayTakeOver(region, one.dataStores[0]) : isDrained(region, name),
+          ),
+      );
   const hasOther = (service: ServiceView) =>
     [...service.targets, ...reserveOf(service)].some(
       (region) => !lost.includes(region) && !isDownIn(service, region),
