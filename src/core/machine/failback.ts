@@ -21,11 +21,11 @@ import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../mod
 import { isInAnyScope } from "../model/scope.ts";
 import { failbackWaitText } from "../model/status.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
-import type { Member } from "../model/topology.ts";
+import type { Member, Service } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { requestedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
-import { isPrimaryOnly } from "../traffic/primary-only.ts";
+import { isPrimaryOnly, isRunAsSingleton } from "../traffic/primary-only.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -130,7 +130,7 @@ function whyDegraded(
   record: LeaseRecord,
   preferred: Member,
 ): string {
-  const { dataStores, levels, routing, topology } = context.state;
+  const { dataStores, levels, topology } = context.state;
   if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
@@ -162,14 +162,24 @@ function whyDegraded(
     const level = levels[name];
     if (level && requestedLevel(level.record) > 0)
       return `${name} is at level ${requestedLevel(level.record)}`;
-    // The table lists only the primary's region for a `primary-only` service.
-    const runsInPreferredRegion =
-      !isPrimaryOnly(service) && endpoints.some(({ region }) => region === preferred.region);
-    const targets = routing.signed?.table.services[name]?.targets ?? [];
-    if (runsInPreferredRegion && !targets.some(({ region }) => region === preferred.region))
+    if (
+      endpoints.some(({ region }) => region === preferred.region) &&
+      !answersBeside(context, service, preferred)
+    )
       return `${name} does not answer in ${preferred.region}`;
   }
   return "";
+}
+
+function answersBeside({ state }: TransitionContext, service: Service, member: Member): boolean {
+  const { routing, agents, topology } = state;
+  if (!isPrimaryOnly(service))
+    return (routing.signed?.table.services[service.name]?.targets ?? []).some(
+      ({ region }) => region === member.region,
+    );
+  // The table lists only the primary's region, so the health check of the member's own host decides.
+  const health = agents[hostOf(member)]?.record.sees[`${service.name}/${member.region}`] ?? "up";
+  return health === "up" || isRunAsSingleton(topology, service);
 }
 
 function hasPrimary({ lease, voted }: DataStoreState): boolean {

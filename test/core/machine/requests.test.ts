@@ -368,3 +368,35 @@ test("SESSIONWAIT-2: an automatic failback waits beyond a switchover's limit, an
   assert.partialDeepStrictEqual(agent.request(), { kind: "failback", toRegion: "east", status: "running" });
   assert.partialDeepStrictEqual(agent.ops(), [{ kind: "prepare-stop", unlessSessions: "work" }]);
 });
+
+test("FAILBACK-2: an automatic failback waits while a primary-only service is down in the target's region", () => {
+  const topology = topologyOf({ ...plainShape, failsBack: true });
+  const dataStores = topology.dataStores.map((store) => ({ ...store, members: store.members.toReversed() }));
+  const balance = {
+    regions: "primary-only",
+    pick: "weight",
+    overprovisioning: 1.4,
+    panicBelow: 0.5,
+  } as const;
+  const services = topology.services.map((service) => ({ ...service, traffic: { balance } }));
+  const failback = { ...topology.failback, stableForMs: 1000 };
+  const changed = { ...topology, dataStores, services, failback };
+  const machine = startAgent("west", plainShape, changed, ownVersionInfo);
+  const agent = leadingAgent(machine);
+  agent.dispatch(key, committedLease);
+  agent.begin();
+  const answersWhile = (health: "up" | "down") => {
+    for (const until = machine.at + 3000; machine.at < until; machine.wait(100)) {
+      for (const region of ["central", "east"]) {
+        const members = { [`pg-${region}`]: reportOn(`${region[0]}#1`) };
+        const report = { beat: machine.at, members, topology: topology.digest, reads: ownVersionInfo.reads };
+        const sees = { "orders/east": health };
+        agent.dispatch(recordKeys.agent(region), agentRecord(region, { ...report, sees }));
+      }
+      agent.inspect(1);
+    }
+    return agent.answers();
+  };
+  assert.deepEqual(answersWhile("down"), []);
+  assert.equal(answersWhile("up")[0], "running");
+});
