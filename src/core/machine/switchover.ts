@@ -375,6 +375,12 @@ function pollStep(
   undoing: boolean,
 ): void {
   const change = draft.holderState?.change;
+  // CANCEL-1. Clients are held during this step, and the host can undo it at any point.
+  const unwanted = step === "state" && change ? whyUnwanted(context, draft, change) : "";
+  if (unwanted !== "") {
+    logStep(context, draft, step, "failed", unwanted);
+    return scheduleWakeUp(draft, context.at);
+  }
   const sync = draft.stateReport?.sync;
   if (step === "state" && sync && sync.request === change?.request) {
     logStep(context, draft, step, sync.problem ? "failed" : "succeeded", sync.problem);

@@ -400,3 +400,23 @@ test("FAILBACK-2: an automatic failback waits while a primary-only service is do
   assert.deepEqual(answersWhile("down"), []);
   assert.equal(answersWhile("up")[0], "running");
 });
+
+test("a switchover that is cancelled while it moves following state ends at once, which releases the clients", () => {
+  const topology = topologyOf(plainShape);
+  const followingState = [{ name: "uploads", maxLagMs: 30_000, syncTimeoutMs: 20_000 }];
+  const dataStores = topology.dataStores.map((store) => ({ ...store, followingState }));
+  const agent = leadingAgent(startAgent("west", plainShape, { ...topology, dataStores }));
+  const request = requestFor("switchover", "east", { status: "running" });
+  agent.dispatch(recordKeys.agent("east"), agentRecord("east"));
+  agent.dispatch(recordKeys.request(request.id), request);
+  agent.dispatch(key, { ...committedLease, handover: { to: "pg-east", request: request.id } });
+  agent.begin();
+  agent.inspect(5);
+  agent.done();
+  agent.inspect(2);
+  assert.deepEqual(agent.answers(), []);
+  agent.dispatch(recordKeys.request(request.id), { ...request, cancelledBy: "ana" });
+  agent.inspect(2);
+  assert.match(agent.request()?.detail ?? "", /^state failed: cancelled by ana/);
+  assert.equal(agent.leases().at(-1)?.handover, null);
+});
