@@ -26,7 +26,7 @@ interface Options {
 
 export function searchForRecovery(runtime: Runtime, { state, openDestination, onNoRecovery }: Options): void {
   const { self, topology, mustReadArchive } = state();
-  // A host without a member lacks the keys, and waits for one that has them.
+  // A host without a member lacks the bucket's credentials, and waits for one that has them.
   if (!mustReadArchive || !topology.dataStores.some(({ members }) => members.map(hostOf).includes(self)))
     return;
   let recovered: ArchivedTimeline | undefined;
@@ -63,8 +63,8 @@ export function searchForRecovery(runtime: Runtime, { state, openDestination, on
 
 /** The branches that have no child: an installation that was restored from this archive counts its recoveries anew. */
 async function readLastBranches(objects: Objects, signal: AbortSignal): Promise<readonly ArchivedTimeline[]> {
-  // Such an archive can never tell, so it counts as none.
-  if ((await objects.keys?.())?.canDecrypt === false || (await objects.isWriteOnly?.(signal))) return [];
+  // Such an archive can never tell, so it counts as none. Encryption is no obstacle: these records are stored in plain text.
+  if (await objects.isWriteOnly?.(signal)) return [];
   const names = (await objects.list("timelines/", signal)).map(({ name }) => name);
   const branches = new Map<string, ArchivedTimeline>();
   const read = async (name: string) => {

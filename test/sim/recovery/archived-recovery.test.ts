@@ -66,8 +66,11 @@ async function startCold(bucket: Partial<Objects>): Promise<readonly boolean[]> 
 
 const recovered = epochsPerRecovery + 2;
 
-test("COLD-4: they wait for an approval if the archive has a branch of a later recovery", async () =>
-  assert.deepEqual(await startCold(bucketWith({ a: [1, null], b: [recovered, "a"] })), [false, true]));
+test("COLD-4: they wait for an approval if the archive has a branch of a later recovery, also without its secret key", async () => {
+  const keys = async () => ({ recipients: ["age1"], listed: ["age1"], canDecrypt: false });
+  const bucket = bucketWith({ a: [1, null], b: [recovered, "a"] });
+  assert.deepEqual(await startCold({ ...bucket, keys }), [false, true]);
+});
 
 test("COLD-4: they wait while the bucket does not respond", async () =>
   assert.deepEqual(await startCold({ list: () => Promise.reject(new Error("timeout")) }), [false, true]));
