@@ -65,7 +65,8 @@ export function searchForRecovery(runtime: Runtime, { state, openDestination, on
 async function readLastBranches(objects: Objects, signal: AbortSignal): Promise<readonly ArchivedTimeline[]> {
   // Such an archive can never tell, so it counts as none. Encryption is no obstacle: these records are stored in plain text.
   if (await objects.isWriteOnly?.(signal)) return [];
-  const names = (await objects.list("timelines/", signal)).map(({ name }) => name);
+  const listed = await objects.list("timelines/", signal);
+  const names = listed.map(({ name }) => name).filter((name) => name.endsWith(".json"));
   const branches = new Map<string, ArchivedTimeline>();
   const read = async (name: string) => {
     const bytes = await objects.get(name, signal);

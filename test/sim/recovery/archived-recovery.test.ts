@@ -22,6 +22,8 @@ function bucketWith(branches: Readonly<Record<string, readonly [number, string |
       JSON.stringify({ epoch, parent }),
     ]),
   );
+  // Tools that copy a bucket may add an empty object for each folder.
+  stored.set("timelines/", "");
   return {
     list: async () => [...stored.keys()].map((name) => ({ name, bytes: 1, storedAt: 0 })),
     get: async (name) => Buffer.from(stored.get(name) ?? ""),
