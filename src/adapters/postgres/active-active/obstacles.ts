@@ -21,21 +21,24 @@ const columns = (table: string) =>
 const isOwnTrigger = `(select pronamespace from pg_proc where oid = tgfoid) = to_regnamespace('${schema}')`;
 
 /**
- * Oids of the functions of ordinary roles that a merge into the table runs: those of its checks, indexes, generated columns and domains.
- * They run as the replication role, which may read and write every replicated table.
+ * Rows of `code` and `merged`: a function of an ordinary role, and a table whose merges run it in a check, index, generated column or
+ * domain. It runs as the replication role, which may read and write every replicated table.
+ *
+ * The search starts at the functions, which few tables use. A search from the tables would visit every table for each of the others.
+ * Objects of users have oids from 16384 on.
  */
-const mergedCodeOf = (table: string) => `
-  with recursive used (class, id) as (
-    select 'pg_class'::regclass::oid, ${table}
-    union select next.* from used, lateral (
-      select refclassid, refobjid from pg_depend where classid = class and objid = id and class <> 'pg_proc'::regclass
-      union all select tableoid, oid from pg_constraint where contype in ('c', 'x') and class = 'pg_class'::regclass and conrelid = id
-      union all select tableoid, oid from pg_constraint where class = 'pg_type'::regclass and contypid = id
-      union all select 'pg_class'::regclass, indexrelid from pg_index where class = 'pg_class'::regclass and indrelid = id
-      union all select 'pg_class'::regclass, typrelid from pg_type where class = 'pg_type'::regclass and oid = id and typrelid <> 0
-      union all select d.tableoid, d.oid from pg_attrdef d join pg_attribute g on (attrelid, attnum) = (adrelid, adnum)
-        where class = 'pg_class'::regclass and adrelid = id and attgenerated <> '') next)
-  select p.oid from used join pg_proc p on class = 'pg_proc'::regclass and p.oid = id join pg_roles on pg_roles.oid = proowner and not rolsuper`;
+const mergedCode = `
+  with recursive used (code, class, id) as (
+    select p.oid, p.tableoid, p.oid from pg_proc p join pg_roles on pg_roles.oid = proowner and not rolsuper where p.oid >= 16384
+    union select code, next.* from used, lateral (
+      select classid, objid from pg_depend where refclassid = class and refobjid = id and classid <> 'pg_proc'::regclass
+      union all select 'pg_class'::regclass, conrelid from pg_constraint where class = tableoid and oid = id and contype in ('c', 'x') and conrelid <> 0
+      union all select 'pg_type'::regclass, contypid from pg_constraint where class = tableoid and oid = id and contypid <> 0
+      union all select 'pg_class'::regclass, indrelid from pg_index where class = 'pg_class'::regclass and indexrelid = id
+      union all select 'pg_type'::regclass, reltype from pg_class where class = tableoid and oid = id and reltype <> 0
+      union all select 'pg_class'::regclass, adrelid from pg_attrdef d join pg_attribute g on (attrelid, attnum) = (adrelid, adnum)
+        where class = d.tableoid and d.oid = id and attgenerated <> '') next)
+  select code, id as merged from used where class = 'pg_class'::regclass`;
 
 /** This table as `mine`, and as `theirs` each replicated table of another owner. */
 const withOtherOwners = (table: string) => `
@@ -68,16 +71,16 @@ export const hazardsOf = (table: string) =>
     ),
     obstacle(
       "function %s would run during merges, and could then read and change the replicated tables of other owners",
-      "code.oid::regprocedure",
+      "code::regprocedure",
       oneOwnerHint,
-      `(${mergedCodeOf(table)}) code where exists (
+      `(${mergedCode}) run where merged = ${table} and exists (
         select from ${withOtherOwners(table)} where not pg_has_role(mine.relowner, theirs.relowner, 'usage'))`,
     ),
     obstacle(
       "the replicated table %s of another owner runs a function during merges, which could then read and change this table",
       "theirs.oid::regclass",
       oneOwnerHint,
-      `${withOtherOwners(table)} where not pg_has_role(theirs.relowner, mine.relowner, 'usage') and exists (${mergedCodeOf("theirs.oid")})`,
+      `${withOtherOwners(table)} where not pg_has_role(theirs.relowner, mine.relowner, 'usage') and theirs.oid in (select merged from (${mergedCode}) run)`,
     ),
     obstacle(
       "the column name %I is reserved for row versions",
