@@ -1,5 +1,6 @@
 /** Tells operators apart who share the agents' token. It prevents mistakes, and grants nothing. */
 import { hostname } from "node:os";
+import { encodeOrigin } from "../core/model/operations/operation.ts";
 import { userName } from "../host/accounts.ts";
 
 export function operatorName(): string {
@@ -8,6 +9,5 @@ export function operatorName(): string {
 
 /** `USER@HOST`, or `HOLDFAST_OPERATOR` alone, so that a pipeline keeps its name on any runner. It fits into a header. */
 export function originOn(host: string | null): string {
-  const origin = process.env.HOLDFAST_OPERATOR || `${operatorName()}@${host ?? hostname()}`;
-  return origin.replace(/[^!-~]/gu, (character) => encodeURIComponent(character)).slice(0, 200);
+  return encodeOrigin(process.env.HOLDFAST_OPERATOR || `${operatorName()}@${host ?? hostname()}`);
 }

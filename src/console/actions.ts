@@ -162,7 +162,7 @@ function ordered(region: string, percent: number, forMs: number): Pick<Action, "
     needs: { rule: "drain", region },
     async run({ by, why, key }) {
       const body = { service: null, percent, forMs, by, why, maintenance: false };
-      return resultOfDrain(await send<DrainRecord>("PUT", `/v1/drains/${region}`, body, key), body);
+      return resultOfDrain(await send<DrainRecord>("PUT", `/v1/drains/${region}`, body, key, by), body);
     },
   };
 }

@@ -1,5 +1,6 @@
 /** Calls the agent's API with the current user's token. */
 import { type CurrentUser, lastLogoutHeader } from "../core/model/access/users.ts";
+import { encodeOrigin, originHeader } from "../core/model/operations/operation.ts";
 import type { Problem } from "../core/model/status.ts";
 
 const tokenKey = "holdfast-token";
@@ -87,9 +88,22 @@ export function cachedGet<T>(path: string): () => Promise<T> {
   };
 }
 
-/** Resolves with null if the response has no body. `key` is the idempotency key. */
-export async function send<T>(method: "POST" | "PUT", path: string, body: unknown, key: string): Promise<T> {
-  const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }) };
+/**
+ * Resolves with null if the response has no body. `key` is the idempotency key. `holder` tells users of the shared token apart, so that
+ * each has their own hold on a drain.
+ */
+export async function send<T>(
+  method: "POST" | "PUT",
+  path: string,
+  body: unknown,
+  key: string,
+  holder = "",
+): Promise<T> {
+  const headers = {
+    "content-type": "application/json",
+    ...(key && { "idempotency-key": key }),
+    ...(holder && { [originHeader]: encodeOrigin(`${holder}@console`) }),
+  };
   const text = await (await call(path, { method, body: JSON.stringify(body), headers })).text();
   return JSON.parse(text || "null") as T;
 }

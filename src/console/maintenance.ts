@@ -93,7 +93,7 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string, key
   if (refusal !== "") throw new Error(refusal);
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by, why };
-  let run = await send<RunView>("POST", "/v1/runs", body, key).catch(async (error: ApiError) => {
+  let run = await send<RunView>("POST", "/v1/runs", body, key, by).catch(async (error: ApiError) => {
     // GUARD-2: a forbidden failback does not keep the region in maintenance.
     if (error.status !== 403 || direction === "leave" || request.keepPrimaries) throw error;
     await runPlan({ ...request, keepPrimaries: true }, by, why, key);

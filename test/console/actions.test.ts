@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { originHeader } from "../../src/core/model/operations/operation.ts";
 
 interface Confirmation {
   readonly run: (given: object) => Promise<unknown>;
@@ -24,6 +25,21 @@ test("confirming as the second user returns the new token or the request to foll
     assert.deepEqual(await given(answer), { kind: "ok", text: "confirmed: add trainee" });
   const request = { id: "1", kind: "allow-data-loss", status: "pending", ifEpoch: 7 };
   assert.deepEqual(await given(request), request);
+});
+
+test("users of the shared token own their holds on a drain by the name that they entered", async (t) => {
+  Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
+  const { drain, undrain } = (await import(
+    new URL("../../src/console/actions.ts", import.meta.url).href
+  )) as Record<"drain" | "undrain", (...subject: readonly unknown[]) => Confirmation>;
+  const origins: (string | null)[] = [];
+  t.mock.method(globalThis, "fetch", async (_path: string, { headers }: RequestInit) => {
+    origins.push(new Headers(headers).get(originHeader));
+    return Response.json({}, { status: 409 });
+  });
+  for (const by of ["ann", "Оля"]) await assert.rejects(drain({ services: [] }, "west").run({ by }));
+  await assert.rejects(undrain("west").run({ by: "ann" }));
+  assert.deepEqual(origins, ["ann@console", `${encodeURIComponent("Оля")}@console`, "ann@console"]);
 });
 
 test("dialogs describe only effects that hold in the current state", async () => {

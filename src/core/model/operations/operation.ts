@@ -58,8 +58,12 @@ export interface CancelBody {
   readonly region?: string | undefined;
 }
 
-/** The header in which the CLI reports `USER@HOST`. */
+/** The header in which the CLI reports `USER@HOST`, and the console `NAME@console`. */
 export const originHeader = "holdfast-origin";
+
+/** An origin as it fits into that header. */
+export const encodeOrigin = (origin: string) =>
+  origin.replace(/[^!-~]/gu, (character) => encodeURIComponent(character)).slice(0, 200);
 
 export const cancelCommand = ({ id }: Pick<Operation, "id">) => `holdfast operations cancel ${id}`;
 
