@@ -55,10 +55,10 @@ test("dialogs describe only effects that hold in the current state", async () =>
   });
   const unlogged = "unlogged table orders.public.carts: each change of primary empties it";
   for (const act of [(one: object) => acts.switchover(one, "central"), acts.restart]) {
-    assert.match(JSON.stringify(act(store({})).effect), /No write is lost/);
+    assert.match(JSON.stringify(act(store({})).effect), /No database write is lost/);
     const effect = JSON.stringify(act(store({ remarks: [{ text: unlogged, isLostByChange: true }] })).effect);
     assert.match(effect, /carts/);
-    assert.doesNotMatch(effect, /No write is lost/);
+    assert.doesNotMatch(effect, /No database write is lost/);
   }
   const services = [
     { name: "shop", targets: ["west", "central"] },
