@@ -14,6 +14,8 @@ import type { Member, Region } from "../model/topology.ts";
 export interface SwitchoverFacts extends RankingFacts {
   /** Whether a majority of regions cannot reach a member's gate now. */
   readonly isGateBlocked?: (member: MemberName) => boolean;
+  /** A `primary-only` service that does not respond beside the member. */
+  readonly downServiceBeside?: (member: Member) => string | undefined;
   readonly request: RequestRecord;
   readonly lease: LeaseRecord;
   readonly regions: readonly Region[];
@@ -69,6 +71,7 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     const report = facts.reports.get(member.name);
     const maintenanceScope = [...facts.inMaintenance].find((scope) => isInScope(scope, member));
     const allowed = dataStore.jurisdictions;
+    const downService = request.acceptsStateLoss ? undefined : facts.downServiceBeside?.(member);
     const [unhealthyCopy] = copiesOf(facts, report, ["behind", "failing"]);
     const [startingCopy] = copiesOf(facts, report, ["starting"]);
     if (!member.promotable) refusals.push(`${member.name} is not promotable`);
@@ -95,6 +98,10 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
     else if (unhealthyCopy)
       refusals.push(
         `beside ${member.name}, ${unhealthyCopy}; repair it first, or accept the loss with "holdfast switchover --allow-state-loss"`,
+      );
+    else if (downService !== undefined)
+      refusals.push(
+        `${downService} fails its health check beside ${member.name}, and no other region could serve it; start it there first`,
       );
     else if (startingCopy) waitReasons.push(`beside ${member.name}, ${startingCopy}`);
     else if (facts.isGateBlocked?.(member.name))

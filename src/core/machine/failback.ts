@@ -21,11 +21,11 @@ import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../mod
 import { isInAnyScope } from "../model/scope.ts";
 import { failbackWaitText } from "../model/status.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
-import type { Member, Service } from "../model/topology.ts";
+import type { Member } from "../model/topology.ts";
 import { regionOf } from "../model/topology.ts";
 import { requestedLevel } from "../model/traffic/degradation.ts";
 import { votersOf } from "../model/voters.ts";
-import { isPrimaryOnly, isRunAsSingleton } from "../traffic/primary-only.ts";
+import { isPrimaryOnly } from "../traffic/primary-only.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -36,6 +36,7 @@ import {
 import { drainedRegions } from "./drains.ts";
 import { reachabilityOf, unreachableMembers } from "./reachability.ts";
 import { reportsOf } from "./reports.ts";
+import { downServiceBeside } from "./singletons/following-state.ts";
 import type { DataStoreState } from "./state.ts";
 
 const dayMs = 24 * 3_600_000;
@@ -130,7 +131,7 @@ function whyDegraded(
   record: LeaseRecord,
   preferred: Member,
 ): string {
-  const { dataStores, levels, topology } = context.state;
+  const { dataStores, levels, routing, topology } = context.state;
   if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;
@@ -156,30 +157,22 @@ function whyDegraded(
     (other) => other.dataStore.name !== draft.dataStore.name && !hasPrimary(other),
   );
   if (withoutPrimary) return `${withoutPrimary.dataStore.name} has no primary`;
+  const down = downServiceBeside(context.state, draft.dataStore.name, preferred);
+  if (down !== undefined) return `${down} does not answer in ${preferred.region}`;
   for (const service of topology.services) {
     const { name, dataStores, endpoints } = service;
     if (!dataStores.includes(draft.dataStore.name)) continue;
     const level = levels[name];
     if (level && requestedLevel(level.record) > 0)
       return `${name} is at level ${requestedLevel(level.record)}`;
-    if (
-      endpoints.some(({ region }) => region === preferred.region) &&
-      !answersBeside(context, service, preferred)
-    )
+    // The table lists only the primary's region for a `primary-only` service, which `downServiceBeside` covers.
+    const runsInPreferredRegion =
+      !isPrimaryOnly(service) && endpoints.some(({ region }) => region === preferred.region);
+    const targets = routing.signed?.table.services[name]?.targets ?? [];
+    if (runsInPreferredRegion && !targets.some(({ region }) => region === preferred.region))
       return `${name} does not answer in ${preferred.region}`;
   }
   return "";
-}
-
-function answersBeside({ state }: TransitionContext, service: Service, member: Member): boolean {
-  const { routing, agents, topology } = state;
-  if (!isPrimaryOnly(service))
-    return (routing.signed?.table.services[service.name]?.targets ?? []).some(
-      ({ region }) => region === member.region,
-    );
-  // The table lists only the primary's region, so the health check of the member's own host decides.
-  const health = agents[hostOf(member)]?.record.sees[`${service.name}/${member.region}`] ?? "up";
-  return health === "up" || isRunAsSingleton(topology, service);
 }
 
 function hasPrimary({ lease, voted }: DataStoreState): boolean {

@@ -16,10 +16,12 @@ import {
   type TransitionContext,
 } from "./context.ts";
 import { regionsInMaintenance } from "./drains.ts";
+import { automaticRequester } from "./failback.ts";
 import { catchUpProgressAt, negligibleBytes } from "./progress/progress.ts";
 import { reachabilityOf } from "./reachability.ts";
 import { confirmedReports, lastHeartbeatAt, rankingFacts, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
+import { downServiceBeside } from "./singletons/following-state.ts";
 import type { ObservedRequest, PlannedChange } from "./state.ts";
 
 /** A standby receives this much WAL within a few milliseconds. */
@@ -46,6 +48,11 @@ export function evaluateSwitchover(
     regions: context.state.topology.regions,
     isGateBlocked: (member) =>
       majoritySees(reachabilityOf(context.state, draft.dataStore.name), member, "gate", ["down"]),
+    // The agent moves a primary by itself only if it fails or shuts down, and a failover would then cost more.
+    downServiceBeside: (member) =>
+      request.by === automaticRequester
+        ? undefined
+        : downServiceBeside(context.state, draft.dataStore.name, member),
     inMaintenance: regionsInMaintenance(context.state),
     silent: new Set(
       draft.dataStore.members.map(hostOf).filter((host) => !isAlive(context, host, heardWithinMs)),

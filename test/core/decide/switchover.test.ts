@@ -159,3 +159,9 @@ test("a target needs healthy copies of following state, unless the request accep
   assert.equal(anywhere.kind === "hand-over" && anywhere.to, "pg-east");
   assert.equal(decide(withCopies("healthy", "failing"), { acceptsStateLoss: true }).kind, "hand-over");
 });
+
+test("a primary does not move to where its primary-only service is down", () => {
+  const downServiceBeside = ({ name }: { name: string }) => (name === "pg-east" ? "shop" : undefined);
+  refuses(decide({ downServiceBeside }), /shop fails its health check beside pg-east/);
+  assert.equal(decide({ downServiceBeside }, { toRegion: null }).kind, "hand-over");
+});

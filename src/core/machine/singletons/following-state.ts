@@ -1,9 +1,13 @@
 /** The part of the lease's holder in moving following state. `features/singletons/state/` runs the commands, and reports to it. */
+
 import { sealRevisionOfLease } from "../../lease/lease.ts";
 import { movedState, type StateLoss, stateLossOn } from "../../model/database/following-state.ts";
+import { hostOf } from "../../model/hosts.ts";
 import type { Revision } from "../../model/id.ts";
 import type { LeaseRecord } from "../../model/record.ts";
+import type { Member } from "../../model/topology.ts";
 import { isVoteQuorum, votersOn } from "../../model/voters.ts";
+import { isPrimaryOnly, isRunAsSingleton } from "../../traffic/primary-only.ts";
 import { type DataStoreDraft, isGivingUpLease, type TransitionContext } from "../context.ts";
 import { writeLease } from "../lease-write.ts";
 import type { AgentState, DataStoreState } from "../state.ts";
@@ -30,7 +34,7 @@ export function stateLossOf(
   record: LeaseRecord,
 ): StateLoss | null {
   const { primary, handover, durable } = record;
-  if (primary === null || primary.member === member) return null;
+  if (movedState(dataStore).length === 0 || primary === null || primary.member === member) return null;
   // Without a clean stop, the old primary may have undone its fence and taken more writes.
   const synced = durable.final && handover?.to === member ? (handover.syncedState ?? []) : [];
   const unsynced = movedState(dataStore).filter(({ name }) => !synced.includes(name));
@@ -63,4 +67,20 @@ export function endedRenewalOf(
   const hasVoted = (host: string) => agents[host]?.record.expired[dataStore.name] === revision;
   const isEnded = record.phase !== "committed" || isVoteQuorum(votersOn(record, topology), hasVoted);
   return isEnded ? sealRevisionOfLease(record, revision) : null;
+}
+
+/** A `primary-only` service of the data store that fails the health check of the member's own host, and would be down after a move there. */
+export function downServiceBeside(
+  { agents, topology }: AgentState,
+  dataStore: string,
+  member: Member,
+): string | undefined {
+  const { sees = {} } = agents[hostOf(member)]?.record ?? {};
+  return topology.services.find(
+    (service) =>
+      isPrimaryOnly(service) &&
+      service.dataStores[0] === dataStore &&
+      !isRunAsSingleton(topology, service) &&
+      sees[`${service.name}/${member.region}`] === "down",
+  )?.name;
 }

@@ -7,14 +7,21 @@ import type { Runtime } from "../../../runtime/runtime.ts";
 import { parseStatus, unobserved } from "../../../runtime/status-output.ts";
 import { retry } from "../../../runtime/waiting.ts";
 import { copyDiagnostics, newHistory, problemOf, withObservation } from "../decisions/copy-health.ts";
-import { createHook, type HookOptions, type HookTask, taskKey, taskVariables } from "../hooks.ts";
+import {
+  createHook,
+  type HookOptions,
+  type HookRun,
+  type HookTask,
+  taskKey,
+  taskVariables,
+} from "../hooks.ts";
 
 export interface Copy {
   readonly spec: FollowingState;
   /** Starts the command for a new task at once. */
   wake(): void;
-  /** Whether the command has succeeded for the current task. */
-  hasRole(): boolean;
+  /** The last finished run for the current task. */
+  lastRun(): HookRun | null;
   /** Completes the current task, with a new run if that copies data once, and then asks for the status. `problem` covers both. */
   refresh(signal: AbortSignal): Promise<Observation>;
   remarks(): readonly MemberDiagnostic[];
@@ -85,7 +92,7 @@ export function startCopy(runtime: Runtime, spec: FollowingState, options: CopyO
   return {
     spec,
     wake: () => hooks?.wake(),
-    hasRole: () => hook.lastRun()?.problem === "",
+    lastRun: hook.lastRun,
     async refresh(signal) {
       const isRepeated = options.role()?.repeatMs !== undefined;
       const since = isRepeated ? clock.now() : Number.NEGATIVE_INFINITY;

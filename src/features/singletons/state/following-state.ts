@@ -43,7 +43,7 @@ interface Move {
   sync?: StateReport["sync"];
 }
 
-/** Clients are released after this time even if a promotion fails, since the service may work without that state. */
+/** Clients are released after this time if a promotion keeps failing, since the service may work without that state. A slow one is awaited. */
 const promotionWaitMs: SpanMs = 5000;
 const everyMs: SpanMs = 100;
 
@@ -138,10 +138,9 @@ export function startFollowingState(runtime: Runtime, options: FollowingStateOpt
         ...(move.hold && { hold: move.hold }),
         ...(move.sync && { sync: move.sync }),
       };
-    return moved.every((copy) => copy.hasRole()) ||
-      (promotingSince ?? clock.now()) + promotionWaitMs <= clock.now()
-      ? { epoch: role.epoch }
-      : null;
+    const isLate = (promotingSince ?? clock.now()) + promotionWaitMs <= clock.now();
+    const runs = moved.map((copy) => copy.lastRun());
+    return runs.every((run) => run !== null && (run.problem === "" || isLate)) ? { epoch: role.epoch } : null;
   };
 
   const loop = runtime.every(`the following state of ${store.name}`, everyMs, () => {
