@@ -167,7 +167,7 @@ const otherStrings = [
   // Texts of several lines, which the tests above and below send to their destinations.
   /^(changeReview|changeTopology)\.text$/,
   // Requests of processes, and tokens.
-  /^(seal|wal|outcomeReport|upgradePiece|hotPages|topUpCache|issueCertificate|hostSecrets|login|endLogin)\./,
+  /^(seal|wal|outcomeReport|upgradePiece|hotPages|topUpCache|refreshCopy|issueCertificate|hostSecrets|login|endLogin)\./,
   /^(changeTopology\.after|signEvidence\.hash|queue\.ticket|upgradeMajor\.id)$/,
   // Names that must exist, and appear only in the refusal that their own sender gets.
   /^(purgeCache\.service|submit\.toRegion|drain\.version|answerRun\.step|changePeople\.(name|id))$/,
