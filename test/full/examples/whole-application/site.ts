@@ -122,11 +122,6 @@ export async function startSite(t: TestContext, options: SiteOptions) {
     for (const name of Object.keys(options.servers)) startServer(region, name);
   };
   stack.defer(async () => {
-    if (process.env.HOLDFAST_TEST_KEEP)
-      execFileSync("sh", [
-        "-c",
-        `tar -cf ${process.env.HOLDFAST_TEST_KEEP} ${root} $(find ${world.layout.root} -name '*.log') 2> /dev/null || true`,
-      ]);
     for (const host of hosts) await stopServers(host, "SIGKILL");
     await lab.close();
   });
