@@ -107,7 +107,7 @@ test("a user with an account acts under their own name, within their role", asyn
   assert.equal(refused.code, exit.refused);
   assert.match(refused.stderr, /rule "change-trust" .*needs admin, and on-call is operator/);
   const listed = await run("on-call", "audit", "list");
-  assert.match(listed.stdout, /done {4}on-call: degrade to level 1 \(orders\): a\u00b7test\n/);
+  assert.match(listed.stdout, /done {4}on-call: degrade to level 1 \(orders\): a test\n/);
   assert.match(listed.stdout, /refused on-call: add newcomer as admin: rule "change-trust"/);
 });
 
