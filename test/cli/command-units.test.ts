@@ -15,13 +15,14 @@ const job = { run: ["/bin/true"], as: "daemon" };
 function unitsFor(commands: unknown, { mode = 0o644, owner = ownUid } = {}) {
   writeFileSync(file, JSON.stringify(commands));
   chmodSync(file, mode);
-  return commandUnits(file, "nobody", owner);
+  // The agent is not `nobody`, who appears to own every file of root in a user namespace.
+  return commandUnits(file, "bin", owner);
 }
 
 test("only a command of another account gets units, and never one of root", () => {
   const { units, problems } = unitsFor({
     job,
-    own: { ...job, as: "nobody" },
+    own: { ...job, as: "bin" },
     plain: { run: job.run },
     admin: { ...job, as: "root" },
     "../path": job,
@@ -30,7 +31,7 @@ test("only a command of another account gets units, and never one of root", () =
     units?.map((unit) => unit.file),
     ["holdfast-command-job.socket", "holdfast-command-job@.service"],
   );
-  assert.match(units?.[0]?.text ?? "", /^SocketUser=nobody\nSocketMode=0600$/m);
+  assert.match(units?.[0]?.text ?? "", /^SocketUser=bin\nSocketMode=0600$/m);
   assert.match(units?.[1]?.text ?? "", /^User=daemon$/m);
   assert.equal(problems.length, 2);
 });
@@ -61,7 +62,7 @@ test("each change of a definition changes its socket", () => {
   const changes = [
     {},
     { run: ["/bin/false"] },
-    { as: "bin" },
+    { as: "nobody" },
     { directory: "/srv" },
     { environment: { A: "b" } },
   ];
