@@ -61,7 +61,7 @@ export function searchForRecovery(runtime: Runtime, { state, openDestination, on
   runtime.every("searching the archives for a recovery", everyMs, round, everyMs);
 }
 
-/** The branches that have no child: an installation that was restored from this archive counts its recoveries anew. */
+/** The branches that have no child: an installation that was restored from this archive counts its recoveries from zero. */
 async function readLastBranches(objects: Objects, signal: AbortSignal): Promise<readonly ArchivedTimeline[]> {
   // Such an archive can never tell, so it counts as none. Encryption is no obstacle: these records are stored in plain text.
   if (await objects.isWriteOnly?.(signal)) return [];
