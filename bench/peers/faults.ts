@@ -5,6 +5,7 @@ import { signalTo } from "../../src/host/signal.ts";
 import { regionNameOf } from "../../src/lab/hosts.ts";
 import { heal } from "../../src/lab/net/filter.ts";
 import { processesIn } from "../../src/lab/net/network.ts";
+import { yieldCpu } from "../../src/lab/net/yield-cpu.ts";
 import { isolate } from "../../src/lab/scenarios/cut.ts";
 import { continueLater } from "../../src/lab/scenarios/inject-fault.ts";
 import type { RunningSystem, SystemRegion } from "./system.ts";
@@ -64,12 +65,17 @@ export async function strike(fault: Fault): Promise<Struck> {
       };
     }
     case "region-blackhole":
-    case "host-blackhole":
+    case "host-blackhole": {
       isolate(system.network, hosts, atMostMs);
+      const restorePriority = yieldCpu(system.network, hosts);
       return {
         at,
-        end: async () => heal([...system.network.regions, system.network.clients]),
+        end: async () => {
+          restorePriority();
+          heal([...system.network.regions, system.network.clients]);
+        },
       };
+    }
     case "region-freeze": {
       signalAll(fault, "SIGSTOP");
       // Twice, to catch processes that were forked during the first round.

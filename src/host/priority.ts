@@ -2,8 +2,9 @@
  * Raises the priority of processes that must respond, or kill a member, within milliseconds, even on a busy
  * machine.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
+import { textIn } from "./files/best-effort.ts";
 
 /** The priority before `raiseOwnPriority`, for the programs that this process starts. */
 const initialPriority = getPriority();
@@ -44,14 +45,14 @@ export function resetPriority({ pid }: { readonly pid?: number | undefined }): v
 }
 
 /**
- * Whether this process leads its session. Linux divides CPU time among sessions first, and `nice` counts only within each
+ * Whether the process leads its session. Linux divides CPU time among sessions first, and `nice` counts only within each
  * (sched(7), "The autogroup feature"). Every PostgreSQL process has its own session. When thirty of them end, an agent whose
  * session has no higher priority would wait for all of them. A process that a service manager starts leads its session; one
  * from a shell would raise other processes too.
  */
-function leadsSession(): boolean {
-  const stat = readFileSync("/proc/self/stat", "utf8");
+export function leadsSession(pid = process.pid): boolean {
+  const stat = textIn(`/proc/${pid}/stat`);
   // proc(5): after the name in parentheses come state, ppid, pgrp, session.
   const [, , , session] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return Number(session) === process.pid;
+  return Number(session) === pid;
 }

@@ -5,21 +5,17 @@
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { raiseOwnPriority } from "../../host/priority.ts";
 import { LoadGenerator } from "./generator.ts";
 import type { LoadCommand, LoadReport, LoadRunConfig } from "./load.ts";
 
 const statsEveryMs = 100;
 
-const { values } = parseArgs({ options: { config: { type: "string" }, remote: { type: "boolean" } } });
+const { values } = parseArgs({ options: { config: { type: "string" } } });
 if (values.config === undefined) {
-  console.error("usage: node load-main.ts [--remote] --config FILE (JSON, as LoadRunConfig in load.ts)");
+  console.error("usage: node load-main.ts --config FILE (JSON, as LoadRunConfig in load.ts)");
   process.exit(2);
 }
 const config = JSON.parse(readFileSync(values.config, "utf8")) as LoadRunConfig;
-// Remote clients would not compete for CPU with starting agents and fencers. Those raise their scheduling
-// priority, so the generator does too.
-if (values.remote) raiseOwnPriority(-15);
 
 // Ignore a broken pipe, so that the record file is written even if the parent process has exited.
 process.stdout.on("error", () => {});

@@ -57,12 +57,11 @@ export function startLoad(request: LoadRequest, environment: LoadEnvironment = {
   writeFileSync(configFile, JSON.stringify(config), { mode: 0o600 });
 
   const [command, ...rest] = [...(environment.prefix ?? []), process.execPath, main, "--config", configFile];
-  const isRemote = environment.prefix !== undefined;
-  const child = spawn(command ?? process.execPath, isRemote ? [...rest, "--remote"] : rest, {
+  const child = spawn(command ?? process.execPath, rest, {
     stdio: ["pipe", "pipe", "inherit"],
     // Linux divides CPU time among sessions, and each PostgreSQL process has its own. After a promotion, the many clients
     // of a network lab would starve in one shared session.
-    detached: isRemote,
+    detached: environment.prefix !== undefined,
   });
   // `close` and not `exit`, because the last output may arrive after the exit.
   const exited = once(child, "close");

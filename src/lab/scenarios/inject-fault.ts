@@ -11,6 +11,7 @@ import { breakDisk, isDisk, loseUnsynced, restoreDisk } from "../net/disk.ts";
 import { hostsFileOf, serveEmptyDns, writeHostsFile } from "../net/host-names.ts";
 import type { Network } from "../net/network.ts";
 import { setClock } from "../net/wall-clock.ts";
+import { yieldCpu } from "../net/yield-cpu.ts";
 import type { World } from "../world.ts";
 import { cut, flap } from "./cut.ts";
 import { damagePage } from "./damage.ts";
@@ -55,7 +56,11 @@ async function injectAt(parts: FaultContext, fault: ScenarioFault, region: strin
   const at = monotonicNow();
   const byItself = (text: string): InjectedFault => ({ at, text, end: async () => undefined });
   switch (fault.fault) {
-    case "blackhole":
+    case "blackhole": {
+      const text = cut(parts.network, { kind: "blackhole", region }, forMs);
+      const restorePriority = yieldCpu(parts.network, [region]);
+      return { at, text, end: async () => restorePriority() };
+    }
     case "cut-in":
     case "cut-out":
     case "clients-cut":

@@ -3,7 +3,8 @@
  * behind.
  */
 import assert from "node:assert/strict";
-import type { ChildProcess } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -19,6 +20,7 @@ import {
   takeSlot,
 } from "../../../../src/lab/net/network.ts";
 import { tryTool } from "../../../../src/lab/net/tool.ts";
+import { sessionNiceOf, yieldCpu } from "../../../../src/lab/net/yield-cpu.ts";
 import { isLeftOut, type Probe, startProbe } from "../../../lab/net/place-probe.ts";
 import { temporaryDirectory } from "../../../temporary-directory.ts";
 
@@ -51,6 +53,29 @@ async function inNetwork(body: (setting: Setting) => Promise<void>): Promise<voi
     removeNetwork(network.record);
   }
 }
+
+test("a lost host yields the CPU until it returns, and its fencer does not", async (context) => {
+  if (isLeftOut(context)) return;
+  const network = describeNetwork(takeSlot(), ["lost", "survivor"]);
+  context.after(() => removeNetwork(network.record));
+  makeNetwork(network);
+  const start = async (host: number, nice: number, detached = true) => {
+    const script = `${detached ? `echo ${nice} >/proc/self/autogroup; ` : ""}echo; exec sleep 60`;
+    const [command = "", ...args] = [...(network.regions[host]?.prefix ?? []), "sh", "-c", script];
+    const child = spawn(command, args, { detached });
+    await once(child.stdout, "data");
+    return Number(child.pid);
+  };
+  const own = sessionNiceOf(process.pid);
+  const pids = await Promise.all([start(0, -10), start(0, -20), start(1, -10), start(0, own, false)]);
+
+  const restore = yieldCpu(network, ["lost"]);
+  const restoreOverlapping = yieldCpu(network, ["lost"]);
+  assert.deepEqual(pids.map(sessionNiceOf), [5, -20, -10, own]);
+  restore();
+  restoreOverlapping();
+  assert.deepEqual(pids.map(sessionNiceOf), [-10, -20, -10, own]);
+});
 
 test("a cut drops one direction between two hosts, and nothing else", {
   timeout: 60_000,
