@@ -10,8 +10,6 @@ export const busySite = {
   maxConnections: 500,
 } as const;
 
-export const busyText = `${busySite.readsPerSecond + busySite.ordersPerSecond} requests a second and ${busySite.sessions} pooled SQL sessions`;
-
 /** A request is slow if it takes this much longer than twice the 90th percentile of the last seconds before the fault. */
 const slackMs = 250;
 const baselineMs = 5000;

@@ -2,7 +2,7 @@
  * `npm run bench -- peers`: Holdfast compared with Patroni and pg_auto_failover, in the same lab, with the same clients and faults.
  *
  *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--distance MS] [--for 60m] [--json FILE] [--with FILE,...]
- *         [--evidence FOLDER] [--write-docs PAGE] [--busy [--rate 200]]
+ *         [--evidence FOLDER] [--busy [--rate 200]]
  *
  * `holdfast-synchronous`, `holdfast-zones` and `holdfast-two-regions` are the layouts of `holdfast init`. `--faults host-blackhole`
  * takes only the primary's host, for the last two; `holdfast-two-regions` survives the loss of its region only with an operator.
@@ -13,12 +13,9 @@
  * Rounds alternate between systems, so that a busy minute of the machine does not fall on one of them. It needs what
  * `holdfast test lab` needs, and the Debian packages of the peers. `--with` merges the runs of earlier files: each system and fault is
  * run until it has `--runs` of them, so that an interrupted series resumes; `--runs 0` only merges. `--evidence` keeps all responses
- * of a run, and its logs. `--write-docs` writes docs/benchmarks/PAGE.md, its plot, and PAGE.json, which can be merged again. Exits 1
- * when a target is missed or a run failed, 4 when something is not installed.
+ * of a run, and its logs. Exits 1 when a target is missed or a run failed, 4 when something is not installed.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { parseDuration } from "../../src/core/config/decoding/units.ts";
 import { version } from "../../src/core/model/version.ts";
 import { describeMachine } from "../../src/lab/report/report.ts";
@@ -27,8 +24,7 @@ import { busySite } from "./busy.ts";
 import { type FaultName, faultTexts, isFault } from "./faults.ts";
 import type { Figures } from "./figures.ts";
 import { measure } from "./measure.ts";
-import { dataOf, pageOf, type Report, textOf } from "./page.ts";
-import { plotOf } from "./plot.ts";
+import { type Report, textOf } from "./report.ts";
 import { versions, whatPeersMiss } from "./requirements.ts";
 import { judgeTargets, summarize } from "./summary.ts";
 import { systems } from "./systems.ts";
@@ -47,7 +43,6 @@ const values = benchFlags(import.meta.url, {
   busy: { type: "boolean", default: false },
   rate: { type: "string" },
   list: { type: "boolean", default: false },
-  "write-docs": { type: "string" },
 });
 if (values.list) {
   for (const { name, settings } of systems) console.log(`${name.padEnd(32)} ${settings}`);
@@ -72,8 +67,8 @@ const rate =
   values.rate === undefined
     ? ordersPerSecond + readsPerSecond
     : numberFlag("rate", values.rate, 2 * ordersPerSecond);
-if (values.rate !== undefined && (!values.busy || values.with || values["write-docs"]))
-  refuse("--rate needs --busy, and excludes --with and --write-docs, whose runs have the default rate");
+if (values.rate !== undefined && (!values.busy || values.with))
+  refuse("--rate needs --busy, and excludes --with, whose runs have the default rate");
 const earlier = (values.with?.split(",") ?? []).flatMap(runsOf);
 const missing = runs === 0 ? [] : whatPeersMiss(chosen);
 if (missing.length > 0) {
@@ -123,10 +118,7 @@ for (let round = 1; round <= runs; round++)
         reportProgress(`NOT MEASURED: ${error instanceof Error ? error.message : String(error)}`);
       }
     }
-const report = keep();
-console.log(textOf(report));
-const page = values["write-docs"];
-if (page !== undefined && all.length > 0) writeDocs(report, page);
+console.log(textOf(keep()));
 const isMissed = judgeTargets(summarize(all)).some(({ met }) => !met);
 process.exitCode = stopping.signal.aborted ? 130 : isMissed || failed > 0 ? 1 : 0;
 // pg keeps sockets to dead servers open for a while, although there is nothing left to wait for.
@@ -137,7 +129,7 @@ function runsOf(file: string): readonly Figures[] {
     const saved = JSON.parse(readFileSync(file, "utf8")) as Partial<Report>;
     const { runs, roundTripMs: measuredAt = 0 } = saved;
     if (measuredAt !== roundTripMs) refuse(`--with ${file}: it was measured with --distance ${measuredAt}`);
-    if (!runs) return refuse(`--with ${file}: it has no "runs"; it takes what --json or --write-docs wrote`);
+    if (!runs) return refuse(`--with ${file}: it has no "runs"; it takes what --json wrote`);
     if (runs.some(({ busy }) => (busy !== undefined) !== values.busy))
       refuse(`--with ${file}: it was measured ${values.busy ? "without" : "with"} --busy`);
     if (saved.versions?.Holdfast === version) return runs;
@@ -162,14 +154,6 @@ function keep(): Report {
   };
   if (values.json) writeFileSync(values.json, `${JSON.stringify(report, null, 2)}\n`);
   return report;
-}
-
-function writeDocs(report: Report, page: string): void {
-  const folder = join(dirname(fileURLToPath(import.meta.url)), "../../docs/benchmarks");
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, `${page}.md`), pageOf(report, page));
-  writeFileSync(join(folder, `${page}.json`), dataOf(report));
-  writeFileSync(join(folder, `${page}.svg`), plotOf(summarize(report.runs)));
 }
 
 function lineOf(figures: Figures): string {
