@@ -14,7 +14,6 @@ const upperLimit =
 const exceptions = {
   "conventions/speed.test.ts": "the examples below",
   "edge/sql/text/fuzz.test.ts": "CPU time of one thread, which tells linear from quadratic analysis",
-  "full/examples/orders.test.ts": "the deadlines that the example promises",
   "full/lab/net/network.test.ts": "a guard against a hang",
   "full/lab/reads.test.ts": "the age of a replica's data is a safety limit",
 };
