@@ -120,14 +120,18 @@ export async function runOrdeal(
     for (const [kind, { states }] of Object.entries(producers)) {
       const boundMs = Math.max(...states.map((name) => stateLoss[name] ?? Number.NaN));
       const times = acknowledged.get(kind) ?? new Map<string, number>();
-      const agesMs = (await missingOf(kind)).map((id) => Math.round(lostAt - (times.get(id) ?? 0)));
+      const ageOf = (id: string) => Math.round(lostAt - (times.get(id) ?? 0));
+      // The new region's worker may still be starting. A response that was on its way may arrive after the loss.
+      await eventually(`every ${kind} from after the loss`, 60_000, async () =>
+        (await missingOf(kind)).every((id) => -1000 <= ageOf(id)),
+      );
+      const agesMs = (await missingOf(kind)).map(ageOf);
       t.diagnostic(
         `${kind}: ${agesMs.length} missing, up to ${Math.max(0, ...agesMs)} ms old; the bound is ${boundMs} ms`,
       );
       assert.ok(boundMs <= 30_000);
-      // A response that was on its way may arrive after the loss.
       assert.deepEqual(
-        agesMs.filter((ms) => ms < -1000 || boundMs < ms),
+        agesMs.filter((ms) => boundMs < ms),
         [],
       );
     }
