@@ -1,4 +1,4 @@
-/** The lag that a host measures, and the successor that follows from it. `test/sim/external-store.test.ts` has whole agents. */
+/** The lag that a host measures, and the successor that follows from it. `test/integration/sim/external-store.test.ts` has whole agents. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ExternalStore } from "../../../src/core/model/database/external.ts";

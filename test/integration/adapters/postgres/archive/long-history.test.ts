@@ -1,9 +1,9 @@
 /** Histories that reach beyond the retention period, or that stop in the middle of a promotion. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { findArchiveReach } from "../../../../src/adapters/postgres/archive/newest-wal.ts";
-import { checkArchive } from "../../../../src/adapters/postgres/archive/routine-check.ts";
-import { day, deploy, hour, promoteOften } from "./fake-deployment.ts";
+import { findArchiveReach } from "../../../../../src/adapters/postgres/archive/newest-wal.ts";
+import { checkArchive } from "../../../../../src/adapters/postgres/archive/routine-check.ts";
+import { day, deploy, hour, promoteOften } from "../../../../adapters/postgres/archive/fake-deployment.ts";
 
 const signal = new AbortController().signal;
 

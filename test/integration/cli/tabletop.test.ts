@@ -1,9 +1,9 @@
 /** Tabletop exercises: decisions, pages and the debrief. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { exampleText, topologyOf } from "../core/config/text.ts";
-import { isThorough } from "../thorough.ts";
-import { cautiously, examples, played } from "./tabletop-player.ts";
+import { cautiously, examples, played } from "../../cli/tabletop-player.ts";
+import { exampleText, topologyOf } from "../../core/config/text.ts";
+import { isThorough } from "../../thorough.ts";
 
 const threeRegions = exampleText("three-regions.yaml");
 const document = (kind: string, name: string, spec: string) =>

@@ -1,10 +1,10 @@
 /** Changes of an external data store's writer, while its commands misbehave and agents die. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isThorough } from "../thorough.ts";
-import { crashRun } from "./agents/crash-run.ts";
-import { externalLag, type LagOutcome } from "./agents/external-lag.ts";
-import { actions, defects, type ExternalCase, externalStore } from "./agents/external-store.ts";
+import { crashRun } from "../../sim/agents/crash-run.ts";
+import { externalLag, type LagOutcome } from "../../sim/agents/external-lag.ts";
+import { actions, defects, type ExternalCase, externalStore } from "../../sim/agents/external-store.ts";
+import { isThorough } from "../../thorough.ts";
 
 async function play(given: ExternalCase, seed = 1, killAt = 0) {
   const seen = new Set<string>();

@@ -3,17 +3,17 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { withAccount } from "../../src/agent/status/outlook.ts";
-import { viewStatus } from "../../src/agent/status/view.ts";
-import { recordKeys } from "../../src/core/model/record.ts";
-import type { SituationView } from "../../src/core/model/situation.ts";
-import type { IncidentRecord } from "../../src/core/review/incident.ts";
-import { nothingAblated } from "../../src/sim/ablation.ts";
-import { type Fault, type FaultKind, fault, forever } from "../../src/sim/fault.ts";
-import { FaultInjector } from "../../src/sim/fault-injector.ts";
-import { seconds } from "../../src/sim/kernel.ts";
-import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
-import { World } from "../../src/sim/world.ts";
+import { withAccount } from "../../../src/agent/status/outlook.ts";
+import { viewStatus } from "../../../src/agent/status/view.ts";
+import { recordKeys } from "../../../src/core/model/record.ts";
+import type { SituationView } from "../../../src/core/model/situation.ts";
+import type { IncidentRecord } from "../../../src/core/review/incident.ts";
+import { nothingAblated } from "../../../src/sim/ablation.ts";
+import { type Fault, type FaultKind, fault, forever } from "../../../src/sim/fault.ts";
+import { FaultInjector } from "../../../src/sim/fault-injector.ts";
+import { seconds } from "../../../src/sim/kernel.ts";
+import { plainShape, type Shape, storeName } from "../../../src/sim/shapes.ts";
+import { World } from "../../../src/sim/world.ts";
 
 const begins = 20;
 /** By then, an operator who was told to check again in a minute has done so. */

@@ -1,17 +1,17 @@
 /** Lasting partial faults in a simulated world with the default limits: what moves the primary, and what operators see. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { viewStatus } from "../../src/agent/status/view.ts";
-import { defaultStoragePolicy } from "../../src/core/model/database/storage.ts";
-import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
-import { nothingAblated } from "../../src/sim/ablation.ts";
-import { type Fault, type FaultKind, fault, forever } from "../../src/sim/fault.ts";
-import { FaultInjector } from "../../src/sim/fault-injector.ts";
-import { seconds } from "../../src/sim/kernel.ts";
-import { livenessPlan } from "../../src/sim/liveness/plans.ts";
-import { run } from "../../src/sim/run.ts";
-import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
-import { World } from "../../src/sim/world.ts";
+import { viewStatus } from "../../../src/agent/status/view.ts";
+import { defaultStoragePolicy } from "../../../src/core/model/database/storage.ts";
+import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
+import { nothingAblated } from "../../../src/sim/ablation.ts";
+import { type Fault, type FaultKind, fault, forever } from "../../../src/sim/fault.ts";
+import { FaultInjector } from "../../../src/sim/fault-injector.ts";
+import { seconds } from "../../../src/sim/kernel.ts";
+import { livenessPlan } from "../../../src/sim/liveness/plans.ts";
+import { run } from "../../../src/sim/run.ts";
+import { plainShape, type Shape, storeName } from "../../../src/sim/shapes.ts";
+import { World } from "../../../src/sim/world.ts";
 
 const witness = { members: 2, witnesses: 1, hasWalCopy: true };
 const asynchronous = { replication: "asynchronous", rpoMs: 2000, strict: true } as const;

@@ -8,39 +8,39 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
-import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
-import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
-import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
+import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
+import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
+import { readCatalogue } from "../../../../src/adapters/postgres/archive/catalogue.ts";
 import {
   type BranchChoice,
   planRestore,
   type RestorePlan,
-} from "../../../src/adapters/postgres/archive/plan-restore.ts";
-import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
-import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
-import { checkArchive } from "../../../src/adapters/postgres/archive/routine-check.ts";
-import { readArchived } from "../../../src/adapters/postgres/archive/segments.ts";
-import { WalShipper } from "../../../src/adapters/postgres/archive/ship.ts";
-import { verifyArchive } from "../../../src/adapters/postgres/archive/verify.ts";
-import { WalFeed } from "../../../src/adapters/postgres/archive/wal-feed.ts";
-import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
-import type { Server } from "../../../src/adapters/postgres/server/server.ts";
-import { defaultRates } from "../../../src/core/archive/estimate.ts";
-import { walName } from "../../../src/core/archive/layout.ts";
+} from "../../../../src/adapters/postgres/archive/plan-restore.ts";
+import { pruneArchive } from "../../../../src/adapters/postgres/archive/prune.ts";
+import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
+import { checkArchive } from "../../../../src/adapters/postgres/archive/routine-check.ts";
+import { readArchived } from "../../../../src/adapters/postgres/archive/segments.ts";
+import { WalShipper } from "../../../../src/adapters/postgres/archive/ship.ts";
+import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
+import { WalFeed } from "../../../../src/adapters/postgres/archive/wal-feed.ts";
+import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
+import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
+import { defaultRates } from "../../../../src/core/archive/estimate.ts";
+import { walName } from "../../../../src/core/archive/layout.ts";
 import type {
   ArchivedBackup,
   ArchivedTimeline,
   ArchivedUpTo,
   ArchiveRecord,
-} from "../../../src/core/model/archive.ts";
-import { formatLsn } from "../../../src/core/model/database/lsn.ts";
-import type { ArchivePolicy } from "../../../src/core/model/topology.ts";
-import { backupDueAfter } from "../../../src/features/archive/decisions/schedule.ts";
-import type { Objects } from "../../../src/ports/objects.ts";
-import { newArchivePolicy } from "../../features/archive/new-policy.ts";
-import { temporaryDirectory } from "../../temporary-directory.ts";
-import { thoroughTest } from "../../thorough.ts";
-import { MadeWal, page, segment } from "./archive/made-wal.ts";
+} from "../../../../src/core/model/archive.ts";
+import { formatLsn } from "../../../../src/core/model/database/lsn.ts";
+import type { ArchivePolicy } from "../../../../src/core/model/topology.ts";
+import { backupDueAfter } from "../../../../src/features/archive/decisions/schedule.ts";
+import type { Objects } from "../../../../src/ports/objects.ts";
+import { MadeWal, page, segment } from "../../../adapters/postgres/archive/made-wal.ts";
+import { newArchivePolicy } from "../../../features/archive/new-policy.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
+import { thoroughTest } from "../../../thorough.ts";
 
 const root = temporaryDirectory();
 const within = () => AbortSignal.timeout(20_000);
