@@ -188,7 +188,7 @@ test("a version that lost a conflict is restored in the console, and applies in 
     const dialog = page.getByRole("dialog");
     await dialog.getByLabel("Your name").fill("Ada");
     await dialog.getByRole("button", { name: "Bring back" }).click();
-    await dialog.getByText("Done").waitFor();
+    await dialog.getByText("The lost version of carts tea was brought back.").waitFor();
     await dialog.getByRole("button", { name: "Close" }).click();
     await row.waitFor({ state: "detached" });
   } finally {

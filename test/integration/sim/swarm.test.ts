@@ -5,8 +5,9 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
-import { faultKinds } from "../../../src/sim/fault.ts";
+import { fault, faultKinds } from "../../../src/sim/fault.ts";
 import { hunt } from "../../../src/sim/hunt.ts";
+import { seconds } from "../../../src/sim/kernel.ts";
 import { livenessPlan } from "../../../src/sim/liveness/plans.ts";
 import type { Plan } from "../../../src/sim/plan.ts";
 import { run } from "../../../src/sim/run.ts";
@@ -15,28 +16,41 @@ import { firstShortDeadlineSeed } from "../../../src/sim/short-deadline/plans.ts
 import { firstSizeSeed } from "../../../src/sim/size/plans.ts";
 import { sometimes } from "../../../src/sim/sometimes.ts";
 import { planFor } from "../../../src/sim/swarm.ts";
+import { firstTroubleSeed } from "../../../src/sim/troubles/plans.ts";
 import { isThorough } from "../../thorough.ts";
 
 const seeds = isThorough ? 1500 : 100;
 /** Runs one in this many pairs. */
 const pairsEvery = isThorough ? 10 : 150;
 
+/** No random plan has this fault, because it must last for over a minute before the primary is replaced. */
+const spinningPrimary: Plan = {
+  world: planFor(firstTroubleSeed).world,
+  faults: [fault("spinning", seconds(12), { lasts: seconds(90) })],
+  healAt: seconds(102),
+  broken: null,
+  changesMax: 1,
+  resumesWithin: { after: seconds(12), span: seconds(80) },
+};
+
 /** The first seeds. In the full tier, also the first seed with each fault that they lack. */
 function plansToRun(): readonly Plan[] {
-  const plans: Plan[] = [];
+  const plans = [spinningPrimary];
   const missing = new Set(isThorough ? Object.keys(faultKinds) : []);
+  missing.delete("spinning");
   for (let seed = 1; seed <= seeds || (missing.size > 0 && seed <= 10 * seeds); seed++) {
     const plan = planFor(seed);
     const added = plan.faults.filter(({ kind }) => missing.delete(kind));
     if (seed <= seeds || added.length > 0) plans.push(plan);
   }
-  // Only liveness plans block single ports, only those of a large database have a batch job, and only those with a short
-  // deadline force a failover.
+  // Only liveness plans block single ports, only those of a large database have a batch job, only those with a short
+  // deadline force a failover, and only troubles saturate a primary.
   for (let seed = 1; missing.size > 0 && seed <= seeds; seed++)
     for (const plan of [
       livenessPlan(seed),
       planFor(firstSizeSeed + seed),
       planFor(firstShortDeadlineSeed + seed),
+      planFor(firstTroubleSeed + seed),
     ])
       if (plan.faults.filter(({ kind }) => missing.delete(kind)).length > 0) plans.push(plan);
   return plans;
