@@ -61,7 +61,7 @@ test("a lost host yields the CPU until it returns, and its fencer does not", asy
   makeNetwork(network);
   const start = async (host: number, nice: number, detached = true) => {
     const script = `${detached ? `echo ${nice} >/proc/self/autogroup; ` : ""}echo; exec sleep 60`;
-    const [command = "", ...args] = [...(network.regions[host]?.prefix ?? []), "sh", "-c", script];
+    const [command, ...args] = [...(network.regions[host]?.prefix ?? []), "sh", "-c", script];
     const child = spawn(command, args, { detached });
     await once(child.stdout, "data");
     return Number(child.pid);
