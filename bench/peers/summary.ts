@@ -15,22 +15,16 @@ export interface Row {
    */
   readonly gapMedianMs: number | null;
   readonly gapMaxMs: number | null;
-  readonly newPrimaryMedianMs: number | null;
-  readonly oldPrimaryAcksMaxMs: number | null;
   readonly overlapMaxMs: number;
   readonly overlapWritesMax: number;
-  readonly acknowledged: number;
   readonly lost: number;
   readonly lostMax: number;
   /** The writes per run that the system's guarantee allows it to lose; null: it guarantees nothing. */
   readonly mayLose: number | null;
   readonly safeFailed: number;
   readonly unsafeFailed: number;
-  readonly requests: number;
   /** The medians of the busy setting. */
   readonly busy?: Figures["busy"];
-  /** The machine's highest load before a run. On a busy machine, the figures reflect the machine. */
-  readonly loadMax: number;
   /** Inconclusive runs, such as those on a machine that was too busy. */
   readonly doubtful: number;
 }
@@ -50,7 +44,6 @@ function rowOf(system: string, fault: FaultName, own: readonly Figures[]): Row {
   const gaps = own.map(({ writeGapMs }) => writeGapMs);
   const sum = (of: (run: Figures) => number) => own.reduce((total, run) => total + of(run), 0);
   const largest = (of: (run: Figures) => number) => Math.max(...own.map(of));
-  const old = own.flatMap(({ oldPrimaryAcksMs }) => oldPrimaryAcksMs ?? []);
   const busy = own.flatMap((run) => run.busy ?? []);
   return {
     system,
@@ -59,24 +52,19 @@ function rowOf(system: string, fault: FaultName, own: readonly Figures[]): Row {
     recovered: gaps.filter((gap) => gap !== null).length,
     gapMedianMs: medianGap(gaps),
     gapMaxMs: gaps.includes(null) ? null : Math.max(...gaps.map(Number)),
-    newPrimaryMedianMs: medianGap(own.map(({ newPrimaryMs }) => newPrimaryMs)),
-    oldPrimaryAcksMaxMs: old.length === 0 ? null : Math.max(...old),
     overlapMaxMs: largest(({ overlapMs }) => overlapMs),
     overlapWritesMax: largest(({ overlapWrites }) => overlapWrites),
-    acknowledged: sum(({ acknowledged }) => acknowledged),
     lost: sum(({ lost }) => lost ?? 0),
     lostMax: largest(({ lost }) => lost ?? 0),
     mayLose: own[0]?.mayLose ?? null,
     safeFailed: sum(({ http }) => http.safeFailed),
     unsafeFailed: sum(({ http }) => http.unsafeFailed),
-    requests: sum(({ http }) => http.requests),
     ...(0 < busy.length && {
       busy: {
         normalAfterMs: medianGap(busy.map(({ normalAfterMs }) => normalAfterMs)),
         sessionErrors: median(busy.map(({ sessionErrors }) => sessionErrors)),
       },
     }),
-    loadMax: largest(({ loadAverage }) => loadAverage),
     doubtful: own.filter(({ problems }) => problems.length > 0).length,
   };
 }
