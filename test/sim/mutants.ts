@@ -667,7 +667,7 @@ export const mutants: readonly Mutant[] = [
     also: [
       {
         file: "machine/observations.ts",
-        find: "if (region === self) return { region, fresh: true, ...localObservations(context) };",
+        find: "if (host === self) return { region: host, fresh: true, ...localObservations(context) };",
         replace: "",
       },
     ],
