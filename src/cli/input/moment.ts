@@ -1,5 +1,7 @@
 /** Parses a point in time: `14:03`, `2026-12-23 14:03:20`, `10m ago`, `latest`. */
 import { InvalidArgumentError } from "commander";
+// Some builds of Node 26, such as conda-forge's, have no Temporal.
+import { Temporal } from "temporal-polyfill";
 import type { WallMs } from "../../core/model/time.ts";
 import { parseSpan } from "./span.ts";
 

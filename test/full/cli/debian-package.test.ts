@@ -85,6 +85,8 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
     on("cat /etc/systemd/system/holdfast-agent.service"),
     /^ExecStart=\/usr\/lib\/holdfast\/bin\/node (--\S+ )*\/usr\/lib\/holdfast\/bin\/holdfast\.mjs agent /m,
   );
+  // The packaged Node may have no Temporal.
+  assert.match(on("holdfast restore --to '2026-02-28 14:03' --help"), /^Usage:/m);
 
   assert.match(on("dpkg -r holdfast"), /kept .*\/pg-west: a database/);
   on("test -e /etc/holdfast/secrets/token && ! test -e /usr/bin/holdfast");
