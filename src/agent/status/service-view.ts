@@ -68,6 +68,7 @@ export function viewServices(
         ),
       down,
       ...(service.tier === lowestTier && dayMs <= service.objectives.rtoMs && { canWait: true }),
+      ...(isPrimaryOnly(service) && { isPrimaryOnly: true }),
       ...(unled.length > 0 && { unled }),
       ...(placement && { placement }),
       ...(callGraphOf(topology).has(service.name) && { calls: service.calls ?? [] }),

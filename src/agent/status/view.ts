@@ -126,7 +126,7 @@ export function viewStatus(
     needed: shutdownBlockers({ dataStores, regions: seen }, region.name).map(({ because }) => because),
   }));
   const services = viewServices(state, regions, dataStores);
-  const down = services.filter(({ isDown }) => isDown).map(({ name }) => name);
+  const down = services.filter(({ isDown }) => isDown);
   return {
     version,
     topology: topology.name,
@@ -138,7 +138,7 @@ export function viewStatus(
       ? Math.max(0, now - state.lastStoreWriteAt)
       : null,
     servedBy: [
-      ...(down.length > 0 ? [`${listed(down)} ${failsEverywhere(down.length)}`] : []),
+      ...(down.length > 0 ? [`${listed(down.map(({ name }) => name))} ${failsEverywhere(down)}`] : []),
       ...(dataStores.length > 0
         ? dataStores.map((store) => (store.external ? externalServedBy : servedBy)(state, store, now))
         : ["the topology has no data store"]),

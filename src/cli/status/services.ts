@@ -30,11 +30,12 @@ function callTexts(
 }
 
 /** Regions where the service is down, and which regions see it: if only one does, its network may be the cause. */
-function formatDown(down: NonNullable<ServiceView["down"]>, isDown: boolean): string {
+function formatDown(down: NonNullable<ServiceView["down"]>, isDown: boolean, isPrimaryOnly: boolean): string {
   if (down.length === 0) return "";
   const [first] = down;
   const hasSameObservers = down.every(({ seenBy }) => seenBy.join() === first?.seenBy.join());
-  if (isDown && hasSameObservers) return `; ${failsEverywhere(1)}, reported by ${first?.seenBy.join(", ")}`;
+  if (isDown && hasSameObservers)
+    return `; ${failsEverywhere([{ isPrimaryOnly }])}, reported by ${first?.seenBy.join(", ")}`;
   return `; down in ${down.map(({ region, seenBy }) => `${region} (reported by ${seenBy.join(", ")})`).join(", ")}`;
 }
 
@@ -48,6 +49,7 @@ function serviceRow(
     targets,
     order,
     isDown = false,
+    isPrimaryOnly = false,
     down = [],
     unled,
     placement,
@@ -77,7 +79,7 @@ function serviceRow(
   const unsure =
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
   const placed = placement ? `; ${placement.text}` : "";
-  const where = `${mode}${but}, ${from}${formatDown(failed, isDown)}${unsure}${placed}`;
+  const where = `${mode}${but}, ${from}${formatDown(failed, isDown, isPrimaryOnly)}${unsure}${placed}`;
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;
   const until =

@@ -440,7 +440,9 @@ export interface ServiceView {
   readonly targets: readonly RegionName[];
   /** Present if the service has the lowest tier and an RTO of a day or more, so that its outage does not page. */
   readonly canWait?: boolean;
-  /** Whether the service is down in every region. */
+  /** Present if only the primary's region may serve it. */
+  readonly isPrimaryOnly?: boolean;
+  /** Whether the service is down in every region that may serve it. */
   readonly isDown?: boolean;
   /** The regions where the service is down, each with the agents that observe that. */
   readonly down?: readonly {

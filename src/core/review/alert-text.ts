@@ -74,12 +74,14 @@ export function notificationOf(
       : unsure
           .map(({ name, primary }) => `writes to ${name} went to ${primary?.region}, which is silent`)
           .join("; ");
-  const activeConditions = byUrgency.flatMap(([key, { until }]): Diagnostic[] => {
-    // The first line says it, with the reason.
-    if (key.startsWith("writes-stopped/") && unsure.length === 0 && served !== "") return [];
+  const open = byUrgency.flatMap(([key, { until }]): Diagnostic[] => {
     const found = standing.find(({ condition }) => condition.key === key);
     return until === null && found ? [found.condition] : [];
   });
+  // The first line says that writes have stopped, with the reason.
+  const activeConditions = open.filter(
+    ({ code }) => code !== "writes-stopped" || unsure.length > 0 || served === "",
+  );
   // Lost writes are included at any urgency, so that the operator learns at once what a failover has cost.
   // So is a lost control store while writes have stopped, because its advice says how to continue.
   const hasStopped = standing.some(({ condition }) => condition.code === "writes-stopped");
@@ -105,7 +107,7 @@ export function notificationOf(
     ...view.dataStores.filter(({ asks }) => asks?.kind === "loss" || asks?.awaits.length),
   ];
   const decisions = todos.filter(({ key }) => deciding.some(({ name }) => key === `writes-stopped/${name}`));
-  const entries = entriesOf(causesOf(activeConditions));
+  const entries = entriesOf(causesOf([...open, ...lost]));
   const manual = entries.flatMap((entry) => manualLink(link, entry) ?? []);
   return {
     id: `${alarm.id}-${notifier.name}-${number}`,

@@ -87,7 +87,9 @@ export function lossOf(
   const byAny = provenAt > 0 && !wasLost ? " (based on the loss of a different region)" : "";
   const capacityRps = measuredCapacityWithout(facts, lost);
   const isOverloaded = capacityRps !== null && capacityRps < (loadRps ?? 0);
-  const isLoadUntested = !isOverloaded && load !== null && loadMax < load;
+  // The loss of a witness moves no request.
+  const hasServed = lost.some((region) => 0 < peakServed(facts.demand, region));
+  const isLoadUntested = hasServed && !isOverloaded && load !== null && loadMax < load;
   // Such a line has the grade `unproven` however recent its proof is, so it must not say "proven".
   const prefix = isLoadUntested ? "this load is untested; such a loss was last tested" : "proven";
   const rtoMs = objectiveOf(facts.topology, affectedStores);
@@ -154,12 +156,8 @@ export function lossOf(
               : affectedStores.length === 0
                 ? "writes continue"
                 : pauseText(pauseMs, count, replayMs),
-            ...(isStop || affectedStores.length === 0
-              ? []
-              : [
-                  lossText(facts.topology, affectedStores),
-                  ...stateLossTexts(facts.topology, affectedStores, lost),
-                ]),
+            ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
+            ...(isStop && !needsApproval ? [] : stateLossTexts(facts.topology, affectedStores, lost)),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
             ...(waiting ? [waiting.text] : []),
             ...caching.texts,

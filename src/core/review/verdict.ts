@@ -1,5 +1,6 @@
 /** The headline of the status and the console: whether users are served, as far as this agent knows. */
 
+import { copyPrefix } from "../model/database/following-state.ts";
 import { saturatedKey } from "../model/database/saturation.ts";
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -79,6 +80,13 @@ function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
       : "Customers are served";
   const burn = conditions.find(({ code, severity }) => code === "budget-burn" && severity === "error");
   if (burn) return { tone: "warn", text: `${prefix}, but ${headline([burn])}`, served: "yes" };
+  const copies = conditions.flatMap(({ code, severity }) =>
+    severity === "error" && code.startsWith(copyPrefix) ? code.slice(copyPrefix.length) : [],
+  );
+  if (copies.length > 0) {
+    const text = `${prefix}, but the primary's copy of ${describeNames(copies)} is unhealthy`;
+    return { tone: "warn", text, served: "yes" };
+  }
   const paused = conditions.flatMap(({ subject, params }) =>
     params.variant === "replay-paused" ? [subject] : [],
   );

@@ -175,6 +175,22 @@ test("a notification states the customer impact, and does not count an unrespons
   assert.ok(noticeWith(true, stopped).includes(text));
 });
 
+test("a notification of stopped writes links to their entry, although its first line already says so", () => {
+  const conditions = [
+    alerting("writes-stopped/orders", "page", "writes to orders are not served"),
+    alerting("region-silent/east", "page", "east is silent"),
+  ];
+  const notice = nextAlertStep(null, {
+    now: 9,
+    self: "west",
+    notifiers: [pager],
+    link: "",
+    view: { ...statusView, servedBy: "writes to orders wait for an approval" },
+    activeConditions: conditions.map((condition) => ({ condition, since: 1 })),
+  }).due[0]?.notice;
+  assert.equal(notice?.lines.at(-1), "What to do: docs/guide/pages.md#writes-stopped, #region-silent");
+});
+
 test("an acknowledgement covers existing conditions, but not later ones", () => {
   const world = new World();
   const disk = { "disk/pg-west": "page" } as const;

@@ -425,6 +425,25 @@ test("a readiness review lists changes since an earlier one, and ignores measure
   assert.match(changesSince(later, before).at(-1) ?? "", /^closed: without east/);
 });
 
+test("the loss of a region that serves no requests is no untested load", () => {
+  const hours = [{ at: now - dayMs, asked: 100, carried: { west: 50, central: 10 }, wrote: {} }];
+  const { textOf } = readiness({ demand: [{ ...demandOf(0)[0]!, hours }] });
+  assert.match(textOf("region/west") ?? "", /this load is untested/);
+  assert.doesNotMatch(textOf("region/east") ?? assert.fail(), /this load is untested/);
+});
+
+test("a failover that awaits an approval is forecast with the loss of following state", () => {
+  const followingState = [{ name: "uploads", maxLagMs: 30_000, syncTimeoutMs: 20_000 }];
+  const remarks = [{ key: "state-copy-uploads", code: "healthy", urgency: null, text: "", lagMs: 10_000 }];
+  const members = store.members.map((member) => ({ ...member, remarks }));
+  const takeover = { region: "central", needs: "approval", text: "central awaits an approval" } as const;
+  const { textOf } = readiness({
+    topology: { ...topology, dataStores: topology.dataStores.map((one) => ({ ...one, followingState })) },
+    view: { ...view, dataStores: [{ ...store, members, takeover }] },
+  });
+  assert.match(textOf("region/west") ?? "", /awaits an approval, up to the last 10 s of uploads lost/);
+});
+
 test("demand above the highest load that the other regions have served is graded unproven", () => {
   const { grade, findings, forecasts } = readiness({ demand: demandOf(140) });
   assert.equal(grade, "unproven");

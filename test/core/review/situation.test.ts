@@ -13,7 +13,7 @@ import {
   operatorActionTexts,
   summarizeSituation,
 } from "../../../src/core/review/situation.ts";
-import { about, led, lost, member, region, regions, store, unprotected, whole } from "./worlds.ts";
+import { about, led, lost, member, region, regions, shop, store, unprotected, whole } from "./worlds.ts";
 
 test("a healthy installation needs no action, and computes no loss forecast", () => {
   const account = summarizeSituation(whole, () => assert.fail("asked"));
@@ -401,4 +401,19 @@ test("a silent region is recognised although its hosts have other names", () => 
     ["east", "north"].map((name) => isUnobservable(view, name)),
     [false, true],
   );
+});
+
+test("a primary-only service that is lost with its region is not said to fail in all regions", () => {
+  const services = [{ ...shop, targets: ["west"], isDown: true, isPrimaryOnly: true }];
+  const [{ text, advice } = assert.fail()] = about({ ...lost, services }).now;
+  assert.equal(text, "shop fails its health check beside the primary");
+  assert.match(advice, /next primary/);
+});
+
+test("the headline names a failing copy beside the primary", () => {
+  const text = "the copy of uploads is failing: permission denied";
+  const remarks = [{ key: "state-copy-uploads", code: "failing", urgency: "page", text }] as const;
+  const members = led.members.map((one) => (one.role === "primary" ? { ...one, remarks } : one));
+  const { customers } = about({ ...whole, dataStores: [{ ...led, members }] });
+  assert.equal(customers.text, "Customers are served, but the primary's copy of uploads is unhealthy");
 });

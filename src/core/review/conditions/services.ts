@@ -25,7 +25,7 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
           "service-down",
           name,
           "warning",
-          `${name} ${failsEverywhere(1)}, but responds to its users, so routing is based on the results of real requests`,
+          `${name} ${failsEverywhere([service])}, but responds to its users, so routing is based on the results of real requests`,
           `fix the health check, or what it reports: ${healthProblemOf(service, view.region) ?? "its health check path responds in no region"}`,
           { variant: "serving" },
         ),
@@ -36,10 +36,8 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
           "service-down",
           name,
           service.canWait ? "warning" : "error",
-          `${name} ${failsEverywhere(1)}`,
-          down.length > 0 && down.every(({ region }) => isRegionSilent(view, region))
-            ? "bring back its regions: their agents are silent too"
-            : `check the service itself: ${healthProblemOf(service, view.region) ?? "its health check fails in every region"}`,
+          `${name} ${failsEverywhere([service])}`,
+          adviceOnOutage(view, service),
         ),
       ];
     // Before the first table an agent does not know where requests go.
@@ -68,6 +66,15 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
     if (level > 0) found.push(diagnostic("degraded", name, "warning", degraded));
     return found;
   });
+}
+
+function adviceOnOutage(view: StatusView, service: ServiceView): string {
+  const { down = [], isPrimaryOnly } = service;
+  if (down.length > 0 && down.every(({ region }) => isRegionSilent(view, region)))
+    return isPrimaryOnly
+      ? "it returns with the next primary, or with its silent region"
+      : "bring back its regions: their agents are silent too";
+  return `check the service itself: ${healthProblemOf(service, view.region) ?? "its health check fails"}`;
 }
 
 /** Whether an operator has ordered a level at which no request reaches the service. */
@@ -99,9 +106,10 @@ export function isCovered(view: StatusView, key: string): boolean {
   return isUnobservable(view, region) || view.services.some(({ name, isDown }) => isDown && name === service);
 }
 
-/** The phrase for `count` services. They may still serve requests, which a health check does not show. */
-export function failsEverywhere(count: number): string {
-  return `${count === 1 ? "fails its health check" : "fail their health checks"} in all regions`;
+/** The phrase for services that are down. They may still serve requests, which a health check does not show. */
+export function failsEverywhere(services: readonly Pick<ServiceView, "isPrimaryOnly">[]): string {
+  const where = services.some(({ isPrimaryOnly }) => isPrimaryOnly) ? "beside the primary" : "in all regions";
+  return `${services.length === 1 ? "fails its health check" : "fail their health checks"} ${where}`;
 }
 
 /** One failure may be a change of primary that is under way. */
