@@ -32,7 +32,7 @@ test("command names from other tools lead to a suggestion of an existing command
   const run = await holdfast(["promote", "pg-west"]);
   assert.match(run.stderr, /unknown command 'promote'\n\(Did you mean switchover, or failover if/);
   assert.equal(run.code, 2);
-  for (const word of ["logs", "reinit", "certs", "start", "restore"]) {
+  for (const word of ["logs", "reinit", "certs", "start", "snapshot"]) {
     const [command = ""] = suggestedCommand(word)?.split(" ") ?? [];
     assert.ok(Object.hasOwn(commands, command), word);
   }
