@@ -296,11 +296,11 @@ test("percentiles take the nearest rank", () => {
   assert.equal(percentile([7], 0.01), 7);
 });
 
-test("only the load of a network lab runs at a higher priority than agents", async () => {
+test("the load keeps the priority of its parent, in a network lab too", async () => {
   await using edge = await startEdge(() => false);
   await using local = startLoad(request([edge.url]));
   await using remote = startLoad(request([edge.url]), { prefix: ["env"] });
   await eventually("both have started", 60_000, () => local.latest() !== null && remote.latest() !== null);
   assert.equal(getPriority(local.pid), getPriority());
-  assert.equal(getPriority(remote.pid), process.getuid?.() === 0 ? -15 : getPriority());
+  assert.equal(getPriority(remote.pid), getPriority());
 });
