@@ -108,7 +108,7 @@ export const operations = (released: string) => ({
     await sql("create table orders as select generate_series(1, 1000) as id");
   },
 
-  async "the upgrade keeps the data, and moves etcd to its own volume"() {
+  async "the upgrade keeps the data, and the members of etcd"() {
     const members = await etcdMembers();
     await holdfast("kubernetes", directory, "--image", "localhost/holdfast:1");
     await underLoad("helm upgrade from the last release", async () => {
@@ -187,18 +187,19 @@ export const operations = (released: string) => ({
 
   async "rendered manifests change the topology and the image"() {
     await addToDataStore("settings: { work_mem: 9MB }");
-    await applyRendered("north");
+    // A witness may not change the topology.
+    await applyRendered("east");
     await eventually("work_mem has changed", async () => (await sql("show work_mem")) === "9MB", 240_000);
     const image = "localhost/holdfast:1-again";
     await applyRendered("north", "--set", `image=${image}`);
     await kubectl("north", "wait jobs --all --for condition=Complete --timeout 240s");
     assert.equal(await podField("north", ".spec.containers[0].image"), image);
     await untilHealthy(directory);
-    // The other regions still mount the previous topology.
+    // West still mounts the previous topology.
     assert.equal(await sql("show work_mem"), "9MB");
   },
 
-  async "the witness gives up its keys, and is still upgraded in its turn"() {
+  async "the witness has no CA key after a restriction, and is upgraded in its turn"() {
     await inPod("west", "holdfast security secrets restrict");
     await run(
       "sh -c",
@@ -214,7 +215,8 @@ export const operations = (released: string) => ({
 
   async "the pods apply a new extension once they have mounted it, and PostgreSQL reads no secret"() {
     await editTopology('[{ name: "shop" }]', "[{ name: shop, extensions: [ltree] }]");
-    for (const region of ["west", "east"]) await up(region);
+    // kubectl still shares the topology's field in east, because the last upgrade wrote the same value.
+    for (const region of ["west", "east"]) await up(region, "--force-conflicts");
     await eventually(
       "the extension exists",
       () => sql("select 1 from pg_extension where extname = 'ltree'"),
