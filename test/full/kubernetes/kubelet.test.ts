@@ -37,7 +37,7 @@ test("a Helm release of the last version is upgraded, survives a failed upgrade,
   const released = join(directory, "released");
   if (!existsSync(join(released, "usr"))) {
     using checkout = checkOut(lastRelease);
-    await buildImage(checkout.folder, released, "released");
+    await buildImage(checkout.folder, released, "released", "--no-download");
     execFileSync("sh", ["-c", "dpkg-deb --extract holdfast_*.deb ."], { cwd: released });
   }
   await runScenario("operations.ts", join(released, "usr/lib/holdfast"));
