@@ -77,8 +77,9 @@ case $HOLDFAST_ACTION in
     read -r primary_history primary_epoch primary_position < "$state/primary"
     [ "$primary_epoch" = "$HOLDFAST_EPOCH" ] || fail "$source is not the primary's copy of epoch $HOLDFAST_EPOCH"
 
-    # Whole seconds would hide a second change of the same size, as of a Git reference.
-    set -- --archive --no-owner --no-group --force --fsync --modify-window=-1 --timeout=30 --exclude='/.holdfast-copy*' --exclude=/lost+found
+    # Whole seconds would hide a second change of the same size, as of a Git reference. A directory that has become
+    # read-only by mistake must not disable its copy too.
+    set -- --archive --no-owner --no-group --chmod=Du+w --force --fsync --modify-window=-1 --timeout=30 --exclude='/.holdfast-copy*' --exclude=/lost+found
     if [ "$history" != "$primary_history" ] || grep -qsx primary "$state/role"; then
       set -- "$@" --backup --backup-dir="$state/set-aside/$(date -u +%FT%H%M%SZ)"
     fi

@@ -2,7 +2,16 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { globSync, mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -92,6 +101,13 @@ test("a directory follows the primary", async (t) => {
       must("b", "rejoin");
       assert.deepEqual(files(path("b")), [name]);
     }
+  });
+
+  await t.test("a primary's directory that has become read-only leaves the copy writable", () => {
+    chmodSync(path("a"), 0o550);
+    must("b", "rejoin");
+    chmodSync(path("a"), 0o750);
+    assert.equal(statSync(path("b")).mode & 0o777, 0o750);
   });
 
   await t.test(
