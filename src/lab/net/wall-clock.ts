@@ -2,6 +2,8 @@
  * Wrong wall clocks: libfaketime shows the processes of a region, PostgreSQL included, another time of day.
  *
  * - Only the time of day changes. Leases use the monotonic clock, which stays that of the machine.
+ * - libfaketime allocates memory when it rereads the file, even in a signal handler. A timer of PostgreSQL that fires
+ *   during an allocation, as in JIT compilation, therefore aborts the server with "malloc assertion failure".
  * - No repair is necessary, because the file with the difference is removed with the lab.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

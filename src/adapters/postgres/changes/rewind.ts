@@ -36,7 +36,8 @@ export function rewindSource(
     dbname: database,
     connect_timeout: "3",
     application_name: "holdfast-rewind",
-    options: "-c local_preload_libraries=",
+    // The source would spend several times longer compiling pg_rewind's list of files than running it.
+    options: "-c local_preload_libraries= -c jit=off",
     ...keepaliveParameters,
     ...(tls && clientTls(tls)),
   });
