@@ -7,7 +7,7 @@ faults:
   - { fault: backup, damage: byte-flipped, ends: failed, because: "readiness problem.*data/base/", for: 20s }
   - { fault: backup, damage: file-truncated, ends: failed, because: "readiness problem.*has \\d+ bytes", after: 20s, for: 20s }
   - { fault: backup, damage: wal-missing, ends: failed, because: "readiness problem.*data/pg_wal/.*missing", after: 40s, for: 20s }
-  - { fault: backup, damage: none, ends: passed, because: "readiness ok", after: 60s, for: 20s }
+  - { fault: backup, damage: none, ends: passed, because: "readiness ok", after: 60s, for: 60s }
 expect:
   promotion: forbidden
   leaderChangesMax: 0
