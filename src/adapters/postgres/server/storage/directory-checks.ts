@@ -3,7 +3,9 @@ import type { Dirent } from "node:fs";
 import { readFile, readlink, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve, sep } from "node:path";
 import { DatabaseError } from "../../database-error.ts";
-import { isManagedDirectory, listDirectory } from "./managed-files.ts";
+import { roleFile } from "../settings/settings.ts";
+import { isManagedAtTop, isManagedDirectory, listDirectory } from "./managed-files.ts";
+import { isGenerated } from "./manual-edits.ts";
 
 /** The subdirectory in which new data is staged. Base backups leave out files whose names begin with `pgsql_tmp`. */
 export const stagingDirectoryName = "pgsql_tmp.holdfast";
@@ -30,8 +32,9 @@ export async function requireNoForeignFiles(dataDir: string, member: string): Pr
   const entries = await listDataDirectory(dataDir, member);
   // An operator has prepared a separate disk for the WAL (FOLDER-3).
   const isWalLink = (entry: Dirent) => entry.name === "pg_wal" && entry.isSymbolicLink();
+  const isOwn = await Promise.all(entries.map((entry) => isLeftByStart(entry, member)));
   rejectForeignEntries(
-    entries.filter((entry) => !isWalLink(entry)),
+    entries.filter((entry, at) => !isWalLink(entry) && !isOwn[at]),
     `the data directory ${dataDir} of ${member} holds`,
     "set dataDir to an empty or a new directory, or move them away",
   );
@@ -42,6 +45,13 @@ export async function requireNoForeignFiles(dataDir: string, member: string): Pr
       `pg_wal in the data directory ${dataDir} of ${member} links to ${wal}, which holds`,
       "point it to an empty directory, or remove the link",
     );
+}
+
+/** An agent restarts a stopped standby at once, so it may write the files of a start while an operator empties the directory. */
+async function isLeftByStart(entry: Dirent, member: string): Promise<boolean> {
+  if (!entry.isFile() || !isManagedAtTop(entry.name) || !/\.(conf|signal)$/.test(entry.name)) return false;
+  const text = await readFile(join(entry.parentPath, entry.name), "utf8").catch(() => null);
+  return entry.name === roleFile || text === "" || isGenerated(member, text ?? "");
 }
 
 function rejectForeignEntries(entries: readonly Dirent[], where: string, advice: string): void {

@@ -33,6 +33,9 @@ export function withChecksums(member: string, text: string): string {
   return `${text}${checksumsPrefix(member)}${linesOf(text).map(checksumOf).join(" ")}\n`;
 }
 
+/** Whether `text` is that of a file that `withChecksums` marked for this member. */
+export const isGenerated = (member: string, text: string) => text.includes(checksumsPrefix(member));
+
 /** Maps each edited file to its added or changed lines. */
 export async function findEdits({ member, dataDir }: MemberPaths): Promise<ReadonlyMap<string, string[]>> {
   const prefix = checksumsPrefix(member);

@@ -10,6 +10,7 @@ import {
   readdirSync,
   readFileSync,
   readlinkSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -71,6 +72,7 @@ test("a data directory with foreign files is refused, and no file in or beside i
     ["another's cluster", ["PG_VERSION", "base/1/1259"], /was not made by this member/],
     ["a cluster without its version", ["base/1/1259", "global/pg_control"], /\(base, global\)/],
     ["a hidden file", [".profile"], /\(\.profile\)/],
+    ["a user's configuration", ["postgresql.conf"], /\(postgresql\.conf\)/],
   ];
   {
     await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -95,6 +97,19 @@ test("a data directory with foreign files is refused, and no file in or beside i
     lab.open("pg-a"),
     refusal("HOLDFAST_PG_FOLDER", /is a file: set dataDir to a directory/),
   );
+});
+
+test("a standby is cloned again if its agent wrote the files of a start while the directory was emptied", async () => {
+  await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+  const [, standby] = await lab.cluster(0);
+  ok(await standby.stopGracefully(within(10_000)));
+  await standby.close();
+  const { dataDir } = lab.member("pg-b");
+  for (const name of readdirSync(dataDir))
+    if (!/\.(conf|signal)$/.test(name)) rmSync(join(dataDir, name), { recursive: true });
+  const emptied = await lab.open("pg-b");
+  const request = { upstream: lab.upstream("pg-a", 1), ...silent };
+  assert.equal(ok(await emptied.rejoin(request, within(60_000))).how, "seeded");
 });
 
 test("the error for an unwritable parent directory names the directory to create", {
