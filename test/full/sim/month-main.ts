@@ -48,6 +48,5 @@ async function sizesAfter(days: number): Promise<Record<string, number>> {
 // The hourly load is kept for four weeks.
 const before = await sizesAfter(30);
 const after = await sizesAfter(10);
-console.log(
-  JSON.stringify({ before, after, epoch: run.world.oracle.highestCommitted, boots: run.observer.boots }),
-);
+const epoch = run.world.oracle.highestCommitted;
+console.log(JSON.stringify({ before, after, epoch, boots: run.observer.boots, auditBytesMax }));
