@@ -3,7 +3,6 @@ import type { Dirent } from "node:fs";
 import { readFile, readlink, realpath } from "node:fs/promises";
 import { basename, dirname, join, resolve, sep } from "node:path";
 import { DatabaseError } from "../../database-error.ts";
-import { roleFile } from "../settings/settings.ts";
 import { isManagedAtTop, isManagedDirectory, listDirectory } from "./managed-files.ts";
 import { isGenerated } from "./manual-edits.ts";
 
@@ -51,7 +50,7 @@ export async function requireNoForeignFiles(dataDir: string, member: string): Pr
 async function isLeftByStart(entry: Dirent, member: string): Promise<boolean> {
   if (!entry.isFile() || !isManagedAtTop(entry.name) || !/\.(conf|signal)$/.test(entry.name)) return false;
   const text = await readFile(join(entry.parentPath, entry.name), "utf8").catch(() => null);
-  return entry.name === roleFile || text === "" || isGenerated(member, text ?? "");
+  return entry.name.startsWith("holdfast.") || text === "" || isGenerated(member, text ?? "");
 }
 
 function rejectForeignEntries(entries: readonly Dirent[], where: string, advice: string): void {

@@ -102,6 +102,7 @@ test("a data directory with foreign files is refused, and no file in or beside i
 test("a standby is cloned again if its agent wrote the files of a start while the directory was emptied", async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   const [, standby] = await lab.cluster(0);
+  assert.ok(standby);
   ok(await standby.stopGracefully(within(10_000)));
   await standby.close();
   const { dataDir } = lab.member("pg-b");
